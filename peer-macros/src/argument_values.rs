@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::quote;
-use syn::{Lit, parse2};
+use syn::parse::Parser as _;
+use syn::punctuated::Punctuated;
+use syn::{Lit, LitStr, Token, parse2};
 
 use crate::arguments::{Argument, Arguments};
 use crate::errors::Errors;
@@ -24,7 +26,8 @@ pub(crate) const REPEATS: [&str; 5] = [
 ];
 
 /// Arguments that are start options of all nodes of a test.
-pub(crate) const START_OPTIONS: [&str; 6] = [
+pub(crate) const START_OPTIONS: [&str; 7] = [
+    "exec = env!(\"CARGO_BIN_EXE_mydb\")",
     "args = [\"--shard\", 3]",
     "on = Host::ssh(\"db1\")",
     "env = [(\"RUST_LOG\", \"debug\")]",
@@ -48,7 +51,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
     }
     let (options, others): (Vec<_>, Vec<_>) =
         arguments.0.iter().partition(|argument| START_OPTIONS.contains(&argument.example));
-    let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, errors)).collect();
+    let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, arguments, errors)).collect();
     if !options.is_empty() {
         let calls = options.iter().map(|option| {
             let value = parse2(option.value.clone()).map_err(|error| errors.add(error)).ok();
@@ -59,7 +62,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
     fields
 }
 
-fn field(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
+fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<TokenStream> {
     let private = path::private();
     let key = &argument.name;
     let name = key.to_string();
@@ -95,6 +98,7 @@ fn field(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
             )
         }
         "timetrap" => timetrap(argument, errors)?,
+        "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
         "exclusive" | "own_dirs" | "sequence" => quote!(true),
         "everywhere" | "parallel" | "crate" => return None,
@@ -116,6 +120,20 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
     let until = Ident::new(until, Span::call_site());
     let until = some(&quote!(#private::Until::#until));
     Some(quote!(repeat: #private::Repeat { rounds: #rounds, until: #until },))
+}
+
+/// Without `nodes`, there is one node for each version.
+fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) -> Option<TokenStream> {
+    let list = Punctuated::<LitStr, Token![,]>::parse_terminated.parse2(argument.value.clone()).unwrap_or_default();
+    let count = u32::try_from(list.len()).ok()?;
+    if count == 0 {
+        errors.at(argument, format!("write `{}`", argument.example));
+    }
+    let Some(nodes) = nodes else { return Some(quote!(versions: &[#list], nodes: #count,)) };
+    if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count)) {
+        errors.at(nodes, format!("{count} versions need at least {count} nodes: raise `nodes`, or remove it"));
+    }
+    Some(quote!(versions: &[#list],))
 }
 
 fn shuffle(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {

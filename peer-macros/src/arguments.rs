@@ -1,6 +1,6 @@
-//! The arguments of attributes: `key = value` or `flag`, separated by commas.
+//! The arguments of attributes: `key = value`, `key(list)` or `flag`, separated by commas.
 
-use proc_macro2::{Ident, TokenStream, TokenTree};
+use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
 
 use crate::errors::Errors;
@@ -16,8 +16,8 @@ pub(crate) struct Argument {
 pub(crate) struct Arguments(pub(crate) Vec<Argument>);
 
 impl Arguments {
-    /// Splits and checks the arguments of `attribute`. `known` has an example of each. An example without `=` is a
-    /// flag, and brackets mark an optional part, as in `shuffle[ = 42]`.
+    /// Splits and checks the arguments of `attribute`. `known` has an example of each. An example that is one word is
+    /// a flag, and brackets mark an optional part, as in `shuffle[ = 42]`.
     pub(crate) fn read(attribute: &str, input: TokenStream, known: &[&'static str], errors: &mut Errors) -> Self {
         let mut found = Self(Vec::new());
         for piece in split(input, errors) {
@@ -33,12 +33,18 @@ impl Arguments {
                 errors.at(&name, unknown(attribute, &name, known));
                 continue;
             };
-            let has_equals = matches!(tokens.next(), Some(TokenTree::Punct(sign)) if sign.as_char() == '=');
-            let value: TokenStream = tokens.collect();
-            let may_lack = !example.contains(" =") || example.contains('[');
-            let has_value = has_equals && !value.is_empty();
-            let is_flag = piece.clone().into_iter().nth(1).is_none();
-            if !(has_value && example.contains('=') || is_flag && may_lack) {
+            let after_name = tokens.next();
+            let rest: TokenStream = tokens.collect();
+            let form = example[name_in(example).len()..].chars().next();
+            let (is_valid, value) = match (form, after_name) {
+                (None | Some('['), None) => (true, rest),
+                (Some(' ' | '['), Some(TokenTree::Punct(sign))) => (sign.as_char() == '=' && !rest.is_empty(), rest),
+                (Some('('), Some(TokenTree::Group(list))) => {
+                    (list.delimiter() == Delimiter::Parenthesis && rest.is_empty(), list.stream())
+                }
+                _ => (false, rest),
+            };
+            if !is_valid {
                 errors.at(piece, format!("write `{}`", example.replace(['[', ']'], "")));
             } else if found.get(&name.to_string()).is_some() {
                 errors.at(&name, format!("duplicate argument `{name}`: remove one"));
@@ -55,7 +61,7 @@ impl Arguments {
 }
 
 fn name_in(example: &str) -> &str {
-    example.split([' ', '[']).next().unwrap_or(example)
+    example.split([' ', '[', '(']).next().unwrap_or(example)
 }
 
 /// Splits at the commas. A trailing comma is allowed.

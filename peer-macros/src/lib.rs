@@ -86,6 +86,8 @@ pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | argument | meaning | default |
 /// |---|---|---|
 /// | `nodes = 4` | boots four linked nodes for the parameter `nodes: Nodes` | no nodes |
+/// | `exec = env!("CARGO_BIN_EXE_mydb")` | the program of these nodes | the test executable |
+/// | `versions("v1.1", "v1.2", "self")` | boots one node for each `release` of that program; more `nodes` take the releases in turn | `"self"` |
 /// | `everywhere` | runs the body in each of these nodes, with a `Rank`: see below | runs it once, in the test process |
 /// | `connection = "tcp"` | the control connection of these nodes: `"stdio"` or `"tcp"` | `"stdio"` |
 /// | `timetrap = "30s"` | the time limit of the test and of the `#[init_per_testcase]` before it: `"500ms"`, `"2m"`, `"1h"`, or `"off"` | that of its group, of `peer::main!`, or 60 s |

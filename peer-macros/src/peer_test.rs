@@ -7,14 +7,15 @@ use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::{Attribute, Type};
 
-use crate::arguments::Arguments;
+use crate::arguments::{Argument, Arguments};
 use crate::attributes::Attributes;
 use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 14] = [
+const KNOWN: [&str; 15] = [
     "nodes = 4",
+    "versions(\"v1.2\", \"self\")",
     "everywhere",
     "connection = \"tcp\"",
     "timetrap = \"30s\"",
@@ -54,9 +55,24 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     quote!(#function #errors)
 }
 
+/// The argument that gives the test its nodes.
+fn nodes(arguments: &Arguments) -> Option<&Argument> {
+    arguments.get("nodes").or_else(|| arguments.get("versions"))
+}
+
 /// Rejects arguments that have no meaning without another one.
 fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
-    let has_nodes = arguments.get("nodes").is_some();
+    let has_nodes = nodes(arguments).is_some();
+    match (arguments.get("exec"), arguments.get("versions")) {
+        (None, Some(versions)) => {
+            errors.at(&versions.name, "`versions` needs a program: add `exec = env!(\"CARGO_BIN_EXE_mydb\")`");
+        }
+        (Some(exec), _) if !has_nodes => errors.at(&exec.name, "`exec` needs nodes: add `nodes = 3`"),
+        (Some(exec), _) if arguments.get("everywhere").is_some() => {
+            errors.at(&exec.name, "another program cannot run the body of this test: remove `exec` or `everywhere`");
+        }
+        _ => {}
+    }
     if let Some(everywhere) = arguments.get("everywhere").filter(|_| !has_nodes) {
         errors.at(everywhere, "`everywhere` needs nodes: write `#[peer_test(nodes = 3, everywhere)]`");
     }
@@ -106,7 +122,7 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
     } else {
         function.check_async(errors);
     }
-    let nodes = arguments.get("nodes").filter(|_| was_written_by(function, "local_async_serial_core"));
+    let nodes = nodes(arguments).filter(|_| was_written_by(function, "local_async_serial_core"));
     let serial = function.attributes.iter().find(|attribute| name_of(attribute) == "serial");
     let serial = serial.filter(|_| function.parameters().next().is_some());
     if let Some(place) = nodes.map(|nodes| quote!(#nodes)).or_else(|| serial.map(|serial| quote!(#serial))) {
@@ -132,7 +148,7 @@ fn test(
 ) -> TokenStream {
     let (private, in_tests) = (path::private(), path::in_tests());
     let (import, private_of_face) = (path::import(face), path::private_of(face));
-    let nodes = arguments.get("nodes");
+    let nodes = nodes(arguments);
     let (role, body) = if arguments.get("everywhere").is_some() {
         (quote!(#private::Role::Everywhere), quote!(Everywhere))
     } else {

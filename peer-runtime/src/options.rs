@@ -153,7 +153,7 @@ impl StartOptions {
     }
 
     /// Starts the program of [`exec`](Self::exec) as it was in another release: a tag, a branch or a commit of the git
-    /// repository of this package. Default: as it is. Mirrors the release of OTP's `?CT_PEER`.
+    /// repository of this package. Default: `"self"`, the program as it is. Mirrors the release of OTP's `?CT_PEER`.
     ///
     /// The first start builds the program with cargo, which may take longer than the time limit of a test. Later starts
     /// find it in the target directory. Call functions of another release with [`apply`](crate::Peer::apply).

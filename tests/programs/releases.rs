@@ -100,6 +100,18 @@ mod driven {
         Ok(())
     }
 
+    #[peer_test(exec = "toy", versions("v1", "v2"), nodes = 3, timetrap = "10m")]
+    #[ignore = "run by `two_releases_form_a_cluster`"]
+    async fn takes_versions_in_turn(nodes: Nodes) -> peer::Result {
+        let (file, mut rows) = (priv_dir()?.join("rows"), Vec::new());
+        for node in &nodes {
+            node.apply::<(), _>("toy", "write", (&file, "k")).await?;
+            rows.push(std::fs::read_to_string(&file)?);
+        }
+        assert_eq!(rows, ["k", "2:k", "k"]);
+        Ok(())
+    }
+
     #[peer_test(timetrap = "10m")]
     #[ignore = "run by `two_releases_form_a_cluster`"]
     async fn has_no_such_release() -> peer::Result {
@@ -117,6 +129,7 @@ async fn two_releases_form_a_cluster() -> peer::Result {
         run(command.env("CARGO_MANIFEST_DIR", repository.path("")))
     };
     run("reads_old_rows").passed();
+    run("takes_versions_in_turn").passed();
     run("reads_empty_rows").failed().says(&[
         "panicked at main.rs:",
         "a row of release 1 has no key",
@@ -127,5 +140,12 @@ async fn two_releases_form_a_cluster() -> peer::Result {
     run("has_no_such_release")
         .failed()
         .says(&["building `toy` of release `v3` failed: exit status 1", "there is no tag, branch or commit `v3`"]);
+    Ok(())
+}
+
+#[peer_test(exec = server(), args = ["--port", 0], versions("self", "self"))]
+async fn self_is_the_program_as_it_is(nodes: Nodes) -> peer::Result {
+    assert_eq!(nodes.len(), 2);
+    assert_eq!(nodes[1].apply::<usize, _>("server", "rows", ()).await?, 0);
     Ok(())
 }

@@ -38,12 +38,18 @@ if ! test -x "$folder/$program"; then
 fi
 echo "$folder/$program""#;
 
+/// The release that is the program as it is.
+const SELF: &str = "self";
+
 /// How many lines of a failed build an error has.
 const LINES: usize = 40;
 
 /// Replaces the program of the option `exec` by that of the option `release`, if there is one.
 pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
     let (Some(release), Some(exec)) = (options.release.clone(), options.exec.clone()) else { return Ok(()) };
+    if release == SELF {
+        return Ok(());
+    }
     let program = exec.program.file_name().unwrap_or_default().to_owned();
     let own = name::own_path();
     let cache = cargo::target_dir(&own).map_or_else(std::env::temp_dir, PathBuf::from).join("peer-releases");

@@ -82,6 +82,8 @@ pub struct Test {
     pub connection: Connection,
     /// Sets further start options of its nodes.
     pub options: fn(StartOptions) -> StartOptions,
+    /// The releases that its nodes take in turn.
+    pub versions: &'static [&'static str],
     /// Runs for each of its nodes, after the boot and after each restart.
     pub each: Option<Each>,
     /// Its time limit. By default that of its group.
@@ -121,6 +123,7 @@ impl Test {
         nodes: 0,
         connection: Connection::StandardIo,
         options: |options| options,
+        versions: &[],
         each: None,
         timetrap: None,
         flavor: Flavor::CurrentThread,

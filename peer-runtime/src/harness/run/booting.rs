@@ -27,8 +27,12 @@ impl Booting {
         let _entered = scope.enter();
         let path = format!("{}::{}", test.module, test.name);
         let options = (test.options)(StartOptions::new().connection(test.connection).own_dir(test.own_dirs));
-        let begin = |_| -> Boot {
-            let mut start = Box::pin(ct_peer(&path, options.clone()));
+        let begin = |rank: u32| -> Boot {
+            let options = match test.versions {
+                [] => options.clone(),
+                versions => options.clone().release(versions[rank as usize % versions.len()]),
+            };
+            let mut start = Box::pin(ct_peer(&path, options));
             // The first poll starts the boot. `nodes` polls it again, and waits for it.
             match start.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 Poll::Ready(result) => Box::pin(ready(result)),
