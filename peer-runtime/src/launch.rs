@@ -13,10 +13,10 @@ mod placement;
 mod program;
 
 #[cfg(feature = "hosts")]
-pub(crate) use host::{Executable, NEEDS, connector};
-#[cfg(feature = "test")]
-pub(crate) use placement::fault;
+pub(crate) use host::{EXECUTABLE, Executable, NEEDS, connector};
 pub(crate) use placement::{PLACEMENT, is_placed, place};
+#[cfg(feature = "test")]
+pub(crate) use placement::{fault, machines};
 
 use program::program_of;
 

@@ -125,7 +125,7 @@ static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
     if is_below_a_peer() {
         return None;
     }
-    let open = || Ok((Slots::of_user(keep_to(None))?, Cancel::new()?));
+    let open = || Ok((Slots::of_user(keep_to(None, 1))?, Cancel::new()?));
     open().inspect_err(report).ok()
 });
 
@@ -148,9 +148,10 @@ pub(crate) fn take_problem() -> Option<String> {
     PROBLEM.lock().take()
 }
 
-/// Sets the budget, unless it is already set. Without a number, processors and memory decide. Returns the budget.
-pub(crate) fn keep_to(jobs: Option<u32>) -> u32 {
-    *BUDGET.get_or_init(|| jobs.unwrap_or_else(budget::default_budget).clamp(1, MOST))
+/// Sets the budget, unless it is already set. Without `jobs`, each of the `machines` gets as many nodes as this one
+/// can run. Returns the budget.
+pub(crate) fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
+    *BUDGET.get_or_init(|| jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines)).clamp(1, MOST))
 }
 
 /// Waits for the slots of a test with `weight` nodes. Returns `None` if [`cancel_all`] was called. Calls `on_wait` when

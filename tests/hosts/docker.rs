@@ -6,40 +6,52 @@ use peer::prelude::*;
 
 use crate::installed::installed;
 use crate::support::*;
-use crate::survivors::with_word;
+use crate::survivors::{pass, with_word};
 use crate::{placed, same};
 
 /// An image without a file.
-pub(crate) struct Image(String);
+pub(crate) struct Image {
+    /// `docker` or `podman`.
+    engine: &'static str,
+    tag: String,
+}
 
 impl Image {
-    /// Makes the image. Ignores the test if there is no Docker daemon.
+    /// Makes the image in Docker. Ignores the test if there is no Docker daemon.
     pub(crate) fn empty() -> peer::Result<Self> {
-        let docker = installed("docker", "docker.io");
-        let name = peer::random_name("peer-empty").to_lowercase();
-        let mut import = Command::new(docker).args(["import", "-", &name]).stdin(Stdio::piped()).spawn()?;
+        installed("docker", "docker.io");
+        Self::empty_in("docker")
+    }
+
+    pub(crate) fn empty_in(engine: &'static str) -> peer::Result<Self> {
+        let tag = peer::random_name("peer-empty").to_lowercase();
+        let mut import = Command::new(engine);
+        import.args(["import", "-", &tag]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut import = import.spawn()?;
         // The end of an archive: two empty blocks.
         std::io::Write::write_all(&mut import.stdin.take().unwrap(), &[0; 1024])?;
-        if !import.wait()?.success() {
-            assert!(std::env::var_os("CI").is_none(), "the Docker daemon does not run");
-            peer::skip("the Docker daemon does not run");
+        let imported = import.wait_with_output()?;
+        if !imported.status.success() {
+            let why = format!("{engine} does not work: {}", String::from_utf8_lossy(&imported.stderr).trim());
+            assert!(std::env::var_os("CI").is_none(), "{why}");
+            peer::skip(why);
         }
-        Ok(Self(name))
+        Ok(Self { engine, tag })
     }
 
     /// As `PEER_PLACEMENT` names it.
     pub(crate) fn name(&self) -> String {
-        format!("docker:{}", self.0)
+        format!("{}:{}", self.engine, self.tag)
     }
 
     fn host(&self) -> Host {
-        Host::docker(&*self.0).args(["--network=none"])
+        self.name().parse::<Host>().unwrap().args(["--network=none"])
     }
 }
 
 impl Drop for Image {
     fn drop(&mut self) {
-        let _ = Command::new("docker").args(["rmi", "--force", &self.0]).stdout(Stdio::null()).status();
+        let _ = Command::new(self.engine).args(["rmi", "--force", &self.tag]).stdout(Stdio::null()).status();
     }
 }
 
@@ -90,11 +102,6 @@ async fn driven() -> peer::Result {
         assert!(Command::new("docker").args(["pause", containers.trim()]).status()?.success());
     }
     std::future::pending().await
-}
-
-/// Lets time pass, where the time is the point of the test.
-pub(crate) async fn pass(time: Duration) {
-    let _ = tokio::time::timeout(time, std::future::pending::<()>()).await; // It always times out.
 }
 
 /// Ends a container at a random time of its start, or its origin, or the client between them. Waits until the container
@@ -182,10 +189,10 @@ mod in_docker {
     /// `HOSTS_ROUNDS=1000` runs as many cells.
     #[peer_test(timetrap = "off")]
     async fn no_container_survives_an_origin_that_is_killed_while_it_starts_one(image: &Image) -> peer::Result {
-        let (bystander, label) = (Bystander::start(&image.0), format!("cells-{}", rand::random::<u64>()));
+        let (bystander, label) = (Bystander::start(&image.tag), format!("cells-{}", rand::random::<u64>()));
         let rounds = std::env::var("HOSTS_ROUNDS").map_or(8, |rounds| rounds.parse().unwrap());
         for round in 0..rounds / AT_ONCE {
-            let kill = |at| tokio::spawn(kill_at_random(image.0.clone(), format!("{label}={round}.{at}")));
+            let kill = |at| tokio::spawn(kill_at_random(image.tag.clone(), format!("{label}={round}.{at}")));
             let killed: Vec<_> = (0..AT_ONCE).map(kill).collect();
             for killed in killed {
                 killed.await??;

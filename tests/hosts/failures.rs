@@ -7,11 +7,11 @@ use peer::prelude::*;
 use crate::docker::Image;
 use crate::sshd::Sshd;
 use crate::support::*;
-use crate::survivors::host_of_variables;
+use crate::survivors::{drive, host_of_variables};
 
 /// The verdict of a test whose node may start a moment later.
-const INFRASTRUCTURE: &str = "driven ... FAILED (infrastructure)";
-const FAILED: &str = "driven ... FAILED\n";
+pub(crate) const INFRASTRUCTURE: &str = "driven ... FAILED (infrastructure)";
+pub(crate) const FAILED: &str = "driven ... FAILED\n";
 
 #[peer_test]
 #[ignore = "run by the tests of failures"]
@@ -21,10 +21,8 @@ async fn driven() -> peer::Result {
 }
 
 /// Starts a node on the host, and checks what the report says.
-fn fails(host: &str, args: &[&str], says: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
-    let mut command = command(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "failures::driven"]).env("HOSTS_HOST", host);
-    let ran = run(set(command.env("HOSTS_ARGS", args.join("\n")))).failed();
+pub(crate) fn fails(host: &str, args: &[&str], says: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
+    let ran = run(set(&mut drive("failures::driven", host, args))).failed();
     ran.says(&[&format!("cannot reach host `{host}`")]);
     ran.says(says);
 }
@@ -67,7 +65,12 @@ async fn a_host_that_says_nothing() -> peer::Result {
 async fn docker() -> peer::Result {
     let image = Image::empty()?;
     let name = image.name();
-    fails("docker:none-such", &[], &[FAILED, "Unable to find image", "check the name of the image"], as_it_is);
+    fails(
+        "docker:localhost:1/none-such",
+        &[],
+        &[FAILED, "Unable to find image", "check the name of the image"],
+        as_it_is,
+    );
     let says = [INFRASTRUCTURE, "Cannot connect to the Docker daemon", "start the Docker daemon"];
     fails(&name, &[], &says, |command| command.env("DOCKER_HOST", "unix:///none"));
     fails(&name, &["-t"], &[FAILED, "TTY", "remove `-t`"], as_it_is);

@@ -1,35 +1,118 @@
-//! Nodes in pods. There is no cluster here: a `kubectl` of our own checks its arguments, and runs the command.
+//! Nodes in the pods of a real Kubernetes cluster. Their image has BusyBox, and no C library.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::Command;
 
 use peer::prelude::*;
 
-use crate::same;
+use crate::failures::{FAILED, INFRASTRUCTURE, fails};
+use crate::installed::{installed, installed_by};
+use crate::placed;
 use crate::support::*;
-use crate::survivors::host_of_variables;
+use crate::survivors::{drive, kill_origins};
 
-const KUBECTL: &str = r#"#!/bin/sh
-test "$1 $2 $3 $4 $5" = "exec --stdin --namespace=lab db-0 --" || { echo "wrong arguments: $*" >&2; exit 1; }
-shift 5
-exec "$@"
-"#;
+const INSTALL: &str = "install etcd, kubernetes-server, kubernetes-node and kubernetes-client from conda-forge";
+const BUSYBOX: &str = "image: 'localhost/busybox:1'";
 
-#[peer_test]
-#[ignore = "run by `all_works`, with its `kubectl`"]
-async fn driven() -> peer::Result {
-    same::works(host_of_variables()?).await
+pub(crate) struct Cluster {
+    folder: PathBuf,
 }
 
-#[peer_test]
-async fn all_works_in_a_pod() -> peer::Result {
-    let folder = peer::priv_dir()?;
-    std::fs::write(folder.join("kubectl"), KUBECTL)?;
-    std::fs::set_permissions(folder.join("kubectl"), Permissions::from_mode(0o755))?;
-    let mut command = command(std::env::current_exe()?);
-    command.args(["--ignored", "--exact", "kubectl::driven"]);
-    command.env("HOSTS_HOST", "kubectl:db-0").env("HOSTS_ARGS", "--namespace=lab");
-    command.env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH")?)).env("XDG_CACHE_HOME", &folder);
-    run(&mut command).passed();
-    Ok(())
+impl Cluster {
+    /// Starts the cluster, with a pod `db-0`. Ignores the test if it is not installed, or if this user may not start it.
+    async fn start() -> peer::Result<Self> {
+        for program in ["etcd", "kube-apiserver", "kubelet", "kubectl"] {
+            installed_by(program, INSTALL);
+        }
+        for (program, package) in [("containerd", "containerd"), ("busybox", "busybox-static"), ("openssl", "openssl")]
+        {
+            installed(program, package);
+        }
+        if !rustix::process::geteuid().is_root() {
+            peer::skip("only root may start a kubelet");
+        }
+        let cluster = Self { folder: priv_dir()? };
+        ct_peer!({
+            program: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts/kubernetes"),
+            args: [&cluster.folder],
+            ready: Ready::Line("the cluster is ready"),
+            wait_boot: WaitBoot::For(DEADLINE),
+            shutdown: Shutdown::Signal(Signal::Kill, DEADLINE),
+        })
+        .await?;
+        let template = cluster.template("name: db-0", BUSYBOX)?;
+        cluster.kubectl(&["create", "--filename", template.trim_start_matches("kubectl:")]);
+        cluster.kubectl(&["wait", "--for=condition=Ready", "pod/db-0"]);
+        Ok(cluster)
+    }
+
+    /// Writes the manifest of a pod, and returns it as `PEER_PLACEMENT` names it.
+    fn template(&self, metadata: &str, container: &str) -> peer::Result<String> {
+        let path = self.folder.join(peer::random_name("pod") + ".yaml");
+        let spec =
+            format!("nodeName: lab, hostNetwork: true, restartPolicy: Never, containers: [{{name: db, {container}}}]");
+        std::fs::write(&path, format!("apiVersion: v1\nkind: Pod\nmetadata: {{{metadata}}}\nspec: {{{spec}}}\n"))?;
+        Ok(format!("kubectl:{}", path.display()))
+    }
+
+    /// Makes `kubectl` in the path of a command talk to this cluster.
+    fn configure<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        command.env("PATH", format!("{}/bin:{}", self.folder.display(), variable("PATH")))
+    }
+
+    fn kubectl(&self, args: &[&str]) -> String {
+        let ran = self.configure(&mut Command::new("kubectl")).args(args).output().unwrap();
+        assert!(ran.status.success(), "{ran:?}");
+        String::from_utf8(ran.stdout).unwrap()
+    }
+}
+
+#[peer_group]
+mod in_kubernetes {
+    use super::*;
+
+    #[init_per_group]
+    async fn init_per_group() -> peer::Result<Cluster> {
+        Cluster::start().await
+    }
+
+    #[peer_test(weight = 4)]
+    async fn a_suite_runs_unchanged_in_a_running_pod(cluster: &Cluster) {
+        placed::all_is_the_same("kubectl:db-0", |command| cluster.configure(command));
+    }
+
+    #[peer_test(weight = 4)]
+    async fn all_works_in_pods_from_a_template(cluster: &Cluster) -> peer::Result {
+        let template = cluster.template("", BUSYBOX)?;
+        run(cluster.configure(&mut drive("same::driven::all_works", &template, &["--namespace=lab"]))).passed();
+        Ok(())
+    }
+
+    #[peer_test(weight = 4)]
+    async fn each_failure_has_its_hint(cluster: &Cluster) -> peer::Result {
+        let fails = |host: &str, args, says: &[&str]| fails(host, args, says, |command| cluster.configure(command));
+        fails("kubectl:none-such", &[], &[FAILED, "(NotFound)", "check the name of the pod"]);
+        fails("kubectl:none-such.yaml", &[], &[FAILED, "none-such.yaml\" does not exist"]);
+        fails("kubectl:db-0", &["--server=https://127.0.0.1:1"], &[INFRASTRUCTURE, "`kubectl cluster-info`"]);
+        fails(&cluster.template("", "image: 'localhost:1/none-such'")?, &[], &[FAILED, "check the image"]);
+        let ends = cluster.template("", &format!("{BUSYBOX}, command: ['true']"))?;
+        fails(&ends, &[], &[FAILED, "a command that keeps it running"]);
+        Ok(())
+    }
+
+    /// `HOSTS_ROUNDS=1000` runs as many rounds. The end of the group looks for pods.
+    #[peer_test(timetrap = "off", weight = 4)]
+    async fn origins_are_killed_while_they_start_a_pod(cluster: &Cluster) -> peer::Result {
+        let template = cluster.template("namespace: lab", BUSYBOX)?;
+        kill_origins(&template, &[], Duration::from_secs(3), |command| cluster.configure(command)).await
+    }
+
+    #[end_per_group]
+    async fn only_the_running_pod_is_left(cluster: &Cluster) -> peer::Result {
+        let pods = async || match &*cluster.kubectl(&["get", "pods", "--all-namespaces", "--output=name"]) {
+            "pod/db-0\n" => Ok(()),
+            left => Err(left.to_owned()),
+        };
+        Ok(peer::eventually(DEADLINE, pods).await?)
+    }
 }

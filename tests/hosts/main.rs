@@ -12,6 +12,7 @@ mod failures;
 mod installed;
 mod kubectl;
 mod placed;
+mod podman;
 mod prefix;
 mod same;
 mod slurm;
@@ -22,5 +23,6 @@ mod sshd;
 mod support;
 mod survivors;
 mod unchanged;
+mod upload;
 
 peer::main!();

@@ -95,6 +95,8 @@ pub(crate) async fn works(host: Host) -> peer::Result {
     assert_eq!(peer.call(arguments, ()).await?, hostile());
     assert_eq!(peer.call(variable, ("COLOUR".to_owned(),)).await?.as_deref(), Some("red"));
 
+    let libraries = peer.call(variable, ("LD_LIBRARY_PATH".to_owned(),)).await?.unwrap_or_default();
+    assert!(!libraries.contains("peer-portable"), "programs of the host would load {libraries}");
     assert_eq!(peer.os_pid(), None);
 
     // Its own directory, also after a restart.
@@ -139,7 +141,7 @@ pub(crate) async fn runs_a_server(host: Host) -> peer::Result {
     Ok(())
 }
 
-/// A test whose node blocks a thread there, and one that panics in a task.
+/// Tests for a host that needs an environment of its own, and tests that fail.
 pub(crate) mod driven {
     use super::*;
     use crate::survivors::host_of_variables;
@@ -154,6 +156,13 @@ pub(crate) mod driven {
     #[remote]
     async fn compact() {
         tokio::spawn(async { assert!(pid() == 0, "there are no rows") }); // <- panics
+    }
+
+    #[peer_test]
+    #[ignore = "run by the tests of hosts"]
+    async fn all_works() -> peer::Result {
+        works(host_of_variables()?).await?;
+        runs_a_server(host_of_variables()?).await
     }
 
     #[peer_test]

@@ -3,14 +3,14 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use peer::prelude::*;
 
-use crate::docker::pass;
 use crate::installed::installed;
+use crate::placed;
 use crate::support::*;
-use crate::{placed, same};
+use crate::survivors::{drive, kill_origins};
 
 pub(crate) struct Slurm {
     configuration: PathBuf,
@@ -76,12 +76,6 @@ impl Slurm {
     }
 }
 
-#[peer_test]
-#[ignore = "run by `all_works`, with the configuration of its Slurm"]
-async fn driven() -> peer::Result {
-    same::works(Host::srun(["--quiet"])).await
-}
-
 #[peer_group]
 mod in_slurm {
     use super::*;
@@ -93,8 +87,7 @@ mod in_slurm {
 
     #[peer_test]
     async fn all_works(slurm: &Slurm) -> peer::Result {
-        let mut command = command(std::env::current_exe()?);
-        run(command.args(["--ignored", "--exact", "slurm::driven"]).env("SLURM_CONF", slurm.configuration())).passed();
+        run(drive("same::driven::all_works", "srun", &["--quiet"]).env("SLURM_CONF", slurm.configuration())).passed();
         Ok(())
     }
 
@@ -105,17 +98,8 @@ mod in_slurm {
             let listed = Command::new("squeue").arg("--noheader").env("SLURM_CONF", slurm.configuration()).output();
             String::from_utf8(listed.unwrap().stdout).unwrap()
         };
-        let rounds = std::env::var("HOSTS_ROUNDS").map_or(8, |rounds| rounds.parse().unwrap());
-        for _ in 0..rounds {
-            let mut command = Command::new(std::env::current_exe()?);
-            command.args(["--ignored", "--exact", "slurm::driven"]).env("SLURM_CONF", slurm.configuration());
-            let mut origin = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-            pass(Duration::from_millis(rand::random_range(0..400))).await;
-            origin.kill()?;
-            origin.wait()?;
-        }
-        // A job that was asked for may still begin.
-        pass(Duration::from_secs(3)).await;
+        let within = Duration::from_millis(400);
+        kill_origins("srun", &["--quiet"], within, |command| command.env("SLURM_CONF", slurm.configuration())).await?;
         peer::eventually(DEADLINE, async || match &*jobs() {
             "" => Ok(()),
             left => Err(left.to_owned()),

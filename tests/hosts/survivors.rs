@@ -74,6 +74,40 @@ pub(crate) fn host_of_variables() -> peer::Result<Host> {
     Ok(variable("HOSTS_HOST").parse::<Host>()?.args(args.lines()))
 }
 
+/// The command that runs an ignored test, for which [`host_of_variables`] is this host.
+pub(crate) fn drive(test: &str, host: &str, args: &[&str]) -> Command {
+    select(command(std::env::current_exe().unwrap()), test, host, args)
+}
+
+/// Starts origins that use a host, and kills each at a random time `within` its start. `HOSTS_ROUNDS` sets how many.
+pub(crate) async fn kill_origins(
+    host: &str,
+    args: &[&str],
+    within: Duration,
+    set: impl Fn(&mut Command) -> &mut Command,
+) -> peer::Result {
+    for _ in 0..std::env::var("HOSTS_ROUNDS").map_or(Ok(8), |rounds| rounds.parse())? {
+        let mut command = select(Command::new(std::env::current_exe()?), "same::driven::all_works", host, args);
+        let mut origin = set(&mut command).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        pass(within.mul_f64(rand::random())).await;
+        origin.kill()?;
+        origin.wait()?;
+    }
+    // No event says that nothing more is being created.
+    pass(Duration::from_secs(3)).await;
+    Ok(())
+}
+
+/// Lets time pass, where the time is the point of the test.
+pub(crate) async fn pass(time: Duration) {
+    let _ = tokio::time::timeout(time, std::future::pending::<()>()).await; // It always times out.
+}
+
+fn select(mut command: Command, test: &str, host: &str, args: &[&str]) -> Command {
+    command.args(["--ignored", "--exact", test]).env("HOSTS_HOST", host).env("HOSTS_ARGS", args.join("\n"));
+    command
+}
+
 /// The origin of a cell: starts the node, and its children.
 #[peer_test(timetrap = "off", crashes = "ignore")]
 #[ignore = "run by the tests of survivors"]

@@ -47,18 +47,17 @@ type Known = (&'static [&'static str], &'static str, bool);
 /// The first one with a text that was printed counts.
 const SAID: &[Known] = &[
     // The host's loader and shell.
+    (&["No space left on device"], "the host's disk is full", false),
     (
-        &["GLIBC_"],
-        "the C library of the host is too old: build the tests on an older system, or use a newer host",
+        &["/node: Permission denied", "mkdir: ", "another user owns"],
+        "set XDG_CACHE_HOME there to a directory in which this user may write and execute files",
         false,
     ),
-    (&["error while loading shared libraries"], "install this library there", false),
     (
         &["Exec format error", "cannot execute binary file"],
         "use a host with the processor architecture of this machine",
         false,
     ),
-    (&["No space left on device"], "the host's disk is full", false),
     (&["not a TTY", "is a terminal"], "remove `-t` from the arguments", false),
     // ssh
     (
@@ -88,7 +87,11 @@ const SAID: &[Known] = &[
     // docker and podman
     (&["permission denied while trying to connect"], "add your user to the group `docker`", false),
     (&["Cannot connect to the Docker daemon"], "start the Docker daemon, or set DOCKER_HOST", true),
-    (&["Unable to find image"], "check the name of the image, and build or pull it first", false),
+    (
+        &["Unable to find image", "initializing source", "did not resolve to an alias"],
+        "check the name of the image, and build or pull it first",
+        false,
+    ),
     (
         &["bind source path does not exist"],
         "the Docker daemon cannot see the files of this machine: use a daemon that runs here",
@@ -98,7 +101,18 @@ const SAID: &[Known] = &[
     (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
     (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
     // kubectl
-    (&["(NotFound)"], "check the name of the pod, and the context: `kubectl get pods`", false),
+    (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
+    (
+        &["the pod has ended", "completed pod", "container not found"],
+        "give the container a command that keeps it running, such as `sleep infinity`",
+        false,
+    ),
+    (
+        &["The connection to the server", "connect: connection refused"],
+        "check the cluster: `kubectl cluster-info`",
+        true,
+    ),
+    (&["(NotFound)"], "check the name of the pod, its namespace and the context: `kubectl get pods`", false),
 ];
 
 impl HostFailure {

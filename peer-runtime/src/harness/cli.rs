@@ -12,6 +12,7 @@ use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::{self, Settings};
 use crate::failure;
+use crate::launch;
 use crate::panic::{self, PanicOutput};
 use crate::random;
 use crate::scope;
@@ -71,7 +72,7 @@ fn passes() -> Result<bool, (Vec<String>, u8)> {
     }
     let Settings { jobs, threads, seed, factor } = settings;
     let options = Options {
-        slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs)),
+        slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, launch::machines())),
         live,
         keeps_output: false,
         ignored: arguments.has("--ignored") || arguments.has("--include-ignored"),

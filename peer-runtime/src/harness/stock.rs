@@ -14,6 +14,7 @@ use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::Settings;
 use crate::failure;
+use crate::launch;
 use crate::name;
 use crate::panic::{self, PanicOutput};
 use crate::scope;
@@ -45,7 +46,7 @@ pub fn run_test(module: &str, name: &str) {
         Err(why) if test.should_panic != ShouldPanic::No => return report::problems(&[why]),
         Err(why) => panic!("peer: {why}"),
     };
-    slots::keep_to(settings.jobs);
+    slots::keep_to(settings.jobs, launch::machines());
     let mut reporter = Libtest::new(runner::is_nextest());
     let options = Options {
         slots: u32::MAX,

@@ -9,6 +9,7 @@ mod programs;
 mod registry;
 mod relay;
 mod trunk;
+mod upload;
 
 pub(crate) use connection::HostConnection;
 pub(crate) use registry::{Stay, connect, leave_all, spawn_beside};

@@ -3,14 +3,16 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use crate::loader::{FOLDER, LIBRARIES};
+use crate::loader::{LIBRARY_PATH, PORTABLE};
 use crate::options::{Host, Launcher};
 use crate::process::{Output, SpawnRequest};
 use crate::random;
-use crate::wire::relay::RELAY;
+use crate::wire::relay::{PROBE, RELAY};
 
-/// What the relay's host prints if it needs the executable, before it reads that from standard input.
-pub(crate) const NEEDS: &str = "peer needs the executable for ";
+/// What the relay's host prints if it needs a file, before it reads that from standard input.
+pub(crate) const NEEDS: &str = "peer needs a file for ";
+/// The name of the copy of this executable.
+pub(crate) const EXECUTABLE: &str = "node";
 
 /// Removes a container. Repeats that for two seconds if there is none: a command that was killed may still create it.
 const REMOVE: &str = r#"for _ in 1 2 3 4 5 6 7 8; do "$0" rm --force "$1" | grep -q "$1" && exit; sleep 0.25; done"#;
@@ -23,12 +25,11 @@ pub(crate) struct Executable<'a> {
     /// The folder of its copy for containers. Empty for other hosts.
     pub(crate) folder: &'a Path,
     pub(crate) build: u128,
-    pub(crate) bytes: u64,
 }
 
 /// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
-    let mut args = host.args.clone();
+    let (mut program, mut args) = (host.program(), host.args.clone());
     let mut undo: Vec<OsString> = Vec::new();
     // No other host has this name. It is also that in the network.
     let name = format!("peer-{:08x}", u32::from_ne_bytes(random::bytes()));
@@ -43,15 +44,15 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         }
         Launcher::Container(_, image) => {
             // In quotes, since commas separate the fields.
-            let mount = format!("type=bind,readonly,target={FOLDER},\"source=");
+            let mount = format!("type=bind,readonly,target={PORTABLE},\"source=");
             let mount = [OsStr::new(&mount), executable.folder.as_os_str(), OsStr::new("\"")];
-            let variable = format!("{}={}", LIBRARIES.0, LIBRARIES.1);
+            let variable = format!("{LIBRARY_PATH}={PORTABLE}");
             let label = format!("--label=peer={peer}");
             let before =
                 ["run", "--interactive", "--rm", "--log-driver=none", &label, "--name", &name, "--hostname", &name];
             args.splice(0..0, before.iter().map(OsString::from));
             args.extend(["--mount".into(), mount.iter().copied().collect(), "--env".into(), variable.into()]);
-            args.extend([format!("--entrypoint={FOLDER}/node").into(), image.clone(), RELAY.into()]);
+            args.extend([format!("--entrypoint={PORTABLE}/{EXECUTABLE}").into(), image.clone(), RELAY.into()]);
             undo = vec!["sh".into(), "-c".into(), REMOVE.into(), host.program().into(), name.into()];
         }
         Launcher::Srun => {
@@ -64,13 +65,24 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             args.splice(0..0, ["exec".into(), "--stdin".into()]);
             args.extend([pod.clone(), "--".into(), "sh".into(), "-c".into(), script(executable).into()]);
         }
+        Launcher::PodTemplate(template) => {
+            // The command that deletes the pod runs in another directory.
+            let template = std::path::absolute(template).map_or_else(|_| template.clone(), OsString::from);
+            let command = |script: &str| {
+                let leading = ["-c", include_str!("host/pod.sh"), "sh", &name].map(OsString::from);
+                [&leading[..], &[template.clone(), script.into()], &host.args].concat()
+            };
+            program = OsStr::new("sh");
+            args = command(&script(executable));
+            undo = [vec![program.into()], command("")].concat();
+        }
         Launcher::Command(command) => {
             args.splice(0..0, command.args.iter().cloned());
             args.extend(["sh".into(), "-c".into(), script(executable).into()]);
         }
     }
     SpawnRequest {
-        program: host.program().into(),
+        program: program.into(),
         arg0: None,
         args,
         env: Vec::new(),
@@ -80,21 +92,18 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     }
 }
 
-/// The script that starts the relay from the host's cache of executables, and first fills that cache if needed. It
-/// contains neither single quotes nor line breaks, so that any login shell can pass it on.
-fn script(Executable { build, bytes, .. }: Executable<'_>) -> String {
-    // The newest eight stay. An executable that runs is not disturbed when it is removed.
-    let lines = format!(
-        r#"d=${{XDG_CACHE_HOME:-${{HOME:-/tmp}}/.cache}}/peer f=$d/{build:032x} m=$(umask);
-if test -x "$f" && test -O "$f"; then touch "$f"; else
-umask 077; mkdir -p "$d"; test -O "$d" || exit 126; echo; echo "{NEEDS}$(uname -m)";
-head -c {bytes} >"$f.$$" && test "$(wc -c <"$f.$$")" -eq {bytes} && chmod 700 "$f.$$" && mv "$f.$$" "$f" ||
-{{ rm -f "$f.$$"; exit 125; }};
-ls -t "$d" | grep -v "[.]" | tail -n +9 | while read -r o; do rm -f "$d/$o"; done;
-umask "$m"; fi;
-exec "$f" {RELAY}"#
-    );
-    lines.replace('\n', " ")
+/// The script that starts the relay on a host, as one line.
+fn script(executable: Executable<'_>) -> String {
+    let lines = include_str!("host/start.sh").lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    let values = [
+        ("@BUILD@", &*format!("{:032x}", executable.build)),
+        ("@EXECUTABLE@", EXECUTABLE),
+        ("@NEEDS@", NEEDS),
+        ("@PORTABLE@", PORTABLE),
+        ("@PROBE@", PROBE),
+        ("@RELAY@", RELAY),
+    ];
+    values.iter().fold(lines.collect::<Vec<_>>().join(" "), |script, (name, value)| script.replace(name, value))
 }
 
 #[cfg(test)]
@@ -102,11 +111,11 @@ mod tests {
     use super::*;
 
     fn line(host: &Host) -> (String, Vec<String>) {
-        let request = connector(host, Executable { folder: Path::new("/t/suite"), build: 7, bytes: 42 }, "db-1");
+        let request = connector(host, Executable { folder: Path::new("/t/suite"), build: 7 }, "db-1");
         let text = |words: &[OsString]| words.iter().map(|word| word.to_str().unwrap().to_owned()).collect::<Vec<_>>();
         let name = text(&request.undo).last().cloned().unwrap_or_default();
         let args = text(&request.args).into_iter().map(|word| match word {
-            word if word.contains(NEEDS) => word[..word.find("d=$").unwrap()].to_owned() + "SCRIPT",
+            word if word.contains(NEEDS) => word[..word.find("cache=$").unwrap()].to_owned() + "SCRIPT",
             word => word.replace(&name, if name.is_empty() { "" } else { "NAME" }),
         });
         (request.program.display().to_string(), args.collect())
@@ -124,15 +133,15 @@ mod tests {
                 Host::docker("debian").args(["--network=lab"]),
                 "docker",
                 "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name|NAME|--hostname|NAME|--network=lab|--mount|\
-                 type=bind,readonly,target=/peer,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer/lib|\
-                 --entrypoint=/peer/node|debian|--peer-relay=1",
+                 type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
+                 --entrypoint=/peer-portable/node|debian|--peer-relay=1",
             ),
             (
                 Host::podman("debian"),
                 "podman",
                 "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name|NAME|--hostname|NAME|--mount|\
-                 type=bind,readonly,target=/peer,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer/lib|\
-                 --entrypoint=/peer/node|debian|--peer-relay=1",
+                 type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
+                 --entrypoint=/peer-portable/node|debian|--peer-relay=1",
             ),
             (
                 Host::srun(["--partition=test"]),
@@ -149,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_login_shell_can_pass_the_script_on() {
-        let executable = Executable { folder: Path::new(""), build: 7, bytes: 42 };
+        let executable = Executable { folder: Path::new(""), build: 7 };
         assert!(!script(executable).contains(['\'', '\n']));
     }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::error::Error;
 use crate::options::{Host, Launcher, StartOptions, hosts};
+use crate::random;
 
 /// The variable with the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
@@ -19,6 +20,19 @@ pub(crate) fn fault() -> Option<&'static str> {
     HOSTS.as_ref().err().map(|fault| &**fault)
 }
 
+/// How many machines share the nodes: each host behind `ssh`, and one for all other hosts together.
+pub(crate) fn machines() -> u32 {
+    let (mut behind_ssh, mut others) = (0, 0);
+    let hosts = HOSTS.as_deref().unwrap_or_default();
+    for (at, host) in hosts.iter().enumerate() {
+        match host.launcher {
+            Launcher::Ssh(_) => behind_ssh += u32::from(!hosts[..at].contains(host)),
+            _ => others = 1,
+        }
+    }
+    (behind_ssh + others).max(1)
+}
+
 /// Whether the variable names this host.
 pub(crate) fn is_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
@@ -30,9 +44,13 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let hosts = HOSTS.as_ref().map_err(|fault| Error::bad_option(format!("invalid variable {PLACEMENT}: {fault}")))?;
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
     let stays = options.exec.is_some() || options.program.is_some() || options.detached == Some(false);
+    #[cfg(feature = "erlang")]
+    let stays = stays || options.erlang.is_some() || options.connection == crate::options::Connection::Distribution;
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
     if moves && !hosts.is_empty() {
-        options.on = Some(hosts[TURN.fetch_add(1, Ordering::Relaxed) % hosts.len()].clone());
+        // Under nextest, each test is a process. They must not all begin with the same host.
+        static FIRST: LazyLock<usize> = LazyLock::new(|| u16::from_ne_bytes(random::bytes()).into());
+        options.on = Some(hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()].clone());
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
 
 use super::Exec;
@@ -46,6 +47,8 @@ pub(crate) enum Launcher {
     Srun,
     /// The pod.
     Kubectl(OsString),
+    /// The file with the manifest of a pod.
+    PodTemplate(OsString),
     Command(Exec),
 }
 
@@ -78,7 +81,7 @@ impl Host {
         Self::new(Launcher::Container("docker", image.into()))
     }
 
-    /// A new Podman container of `image` for each peer, as with [`docker`](Self::docker). Not tested yet.
+    /// A new Podman container of `image` for each peer, as with [`docker`](Self::docker).
     pub fn podman(image: impl Into<OsString>) -> Self {
         Self::new(Launcher::Container("podman", image.into()))
     }
@@ -88,10 +91,14 @@ impl Host {
         Self::new(Launcher::Srun).args(args)
     }
 
-    /// A running pod of Kubernetes. Its image needs `sh`, the usual commands such as `head`, and a GNU C library. Not
-    /// tested on a cluster yet.
+    /// A pod of Kubernetes. `pod` is the name of a running pod, which its peers share, or a *template*: the path of a
+    /// manifest that ends with `.yaml`, `.yml` or `.json`. From a template, each peer gets a new pod until its test ends.
+    ///
+    /// The image needs `sh` and the usual commands, such as `head`. BusyBox is enough.
     pub fn kubectl(pod: impl Into<OsString>) -> Self {
-        Self::new(Launcher::Kubectl(pod.into()))
+        let pod = pod.into();
+        let is_template = matches!(Path::new(&pod).extension().and_then(OsStr::to_str), Some("yaml" | "yml" | "json"));
+        Self::new(if is_template { Launcher::PodTemplate(pod) } else { Launcher::Kubectl(pod) })
     }
 
     /// Any other program that runs a command elsewhere, with leading arguments: `("lxc", ["exec", "db1", "--"])`. It
@@ -113,7 +120,7 @@ impl Host {
             Launcher::Ssh(_) => OsStr::new("ssh"),
             Launcher::Container(engine, _) => OsStr::new(engine),
             Launcher::Srun => OsStr::new("srun"),
-            Launcher::Kubectl(_) => OsStr::new("kubectl"),
+            Launcher::Kubectl(_) | Launcher::PodTemplate(_) => OsStr::new("kubectl"),
             Launcher::Command(command) => command.program.as_os_str(),
         }
     }
@@ -124,7 +131,7 @@ impl Host {
 
     /// Whether each peer has a host of its own.
     pub(crate) fn is_per_peer(&self) -> bool {
-        matches!(self.launcher, Launcher::Container(..) | Launcher::Srun)
+        matches!(self.launcher, Launcher::Container(..) | Launcher::Srun | Launcher::PodTemplate(_))
     }
 }
 
@@ -189,7 +196,7 @@ impl fmt::Display for Host {
             Launcher::Ssh(destination) => named(f, "ssh", destination),
             Launcher::Container(engine, image) => named(f, engine, image),
             Launcher::Srun => f.write_str("srun"),
-            Launcher::Kubectl(pod) => named(f, "kubectl", pod),
+            Launcher::Kubectl(pod) | Launcher::PodTemplate(pod) => named(f, "kubectl", pod),
             Launcher::Command(command) => command.fmt(f),
         }
     }

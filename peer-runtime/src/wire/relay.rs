@@ -9,6 +9,8 @@ use super::keeper::{ProcessEvent, ProcessRequest};
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
+/// The argument that makes a process exit with 0. That proves that the host can load the executable.
+pub(crate) const PROBE: &str = "--peer-relay=probe";
 /// The frame limit: more than the arguments and the environment that the kernel takes for one process.
 pub(crate) const LIMIT: usize = 64 << 20;
 /// The most bytes of a pipe in one message.
@@ -118,6 +120,8 @@ pub(crate) struct RelayHello {
     pub(crate) protocol: u32,
     /// The directory for the directories of the nodes there.
     pub(crate) directory: OsString,
+    /// The folder of the portable copy, if the relay runs from one.
+    pub(crate) portable: Option<String>,
 }
 
 /// An error of `execve` and what comes before it: an error number, or a text if there is none.

@@ -201,9 +201,8 @@ impl HostConnection {
         makes_dir: bool,
     ) -> io::Result<Spawned> {
         let number = self.next.fetch_add(2, Ordering::Relaxed);
-        let directory = Path::new(&self.hello.directory);
         let transfer = self.files.begin(&self.trunk);
-        self.programs.copy(&mut request, transfer, number + 1, directory, self.host.is_container()).await?;
+        self.programs.copy(&mut request, transfer, number + 1, &self.hello).await?;
         let id = |pipe| PipeId { process: number, pipe };
         let (input, stdin) = trunk::pipe()?;
         let (console, console_end) = trunk::pipe()?;

@@ -1,23 +1,21 @@
 //! Starts a relay on a host, and copies this executable there if the host does not have it.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 
 use super::portable;
-use super::trunk;
+use super::upload::Upload;
 use crate::error::{HostFailure, HostFault};
 use crate::io_thread;
 use crate::launch::{self, Executable, NEEDS};
 use crate::link::reader::Reader;
 use crate::mutex::Mutex;
 use crate::options::Host;
-use crate::process::{self, OWN, Process, Spawned};
+use crate::process::{self, Process, Spawned};
 use crate::reason::Reason;
 use crate::sys;
 use crate::timeouts::{Deadline, GONE, HOST, KILLED};
@@ -28,8 +26,6 @@ use crate::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
 
 /// How much is kept of what a launcher says, in bytes.
 const KEPT: usize = 4 << 10;
-/// How much of the executable is read at once, in bytes.
-const PIECE: usize = 256 << 10;
 
 /// A relay that has said hello.
 pub(super) struct Greeted {
@@ -97,15 +93,13 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     };
     let said = Said::default();
     let other = |error: io::Error| fail(HostFault::Other(error.to_string()), &said);
-    let file = File::open(OWN).map_err(other)?;
-    let bytes = file.metadata().map_err(other)?.len();
     let folder = match host.is_container() {
         // Not on the I/O thread: it may be large.
         true => tokio::task::spawn_blocking(portable::copy).await.map_err(io::Error::other).and_then(|copied| copied),
         false => Ok(PathBuf::new()),
     };
     let folder = folder.map_err(other)?;
-    let request = launch::connector(host, Executable { folder: &folder, build: sys::build_id(), bytes }, peer);
+    let request = launch::connector(host, Executable { folder: &folder, build: sys::build_id() }, peer);
     let spawned = process::spawn(request, None).await;
     let spawned = spawned.map_err(|error| fail(HostFault::NotExecuted(error.kind(), error.to_string()), &said))?;
     let Spawned { process: launcher, stdin, frames: Some(frames), console: Some(console) } = spawned else {
@@ -116,7 +110,7 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     let output = Reader::new(frames).map_err(other)?;
     let mut stream = Stream::text(LIMIT);
     let greeted = tokio::select! {
-        greeted = hear(stdin, &output, &mut stream, file, &said) => greeted,
+        greeted = hear(stdin, &output, &mut stream, &said) => greeted,
         () = Deadline::after(HOST).passed() => Err(HostFault::TimedOut(HOST)),
     };
     let mut fault = match greeted {
@@ -147,12 +141,11 @@ async fn hear(
     input: OwnedFd,
     output: &Reader,
     stream: &mut Stream,
-    mut executable: File,
     said: &Said,
 ) -> Result<(RelayHello, OwnedFd), HostFault> {
     let failed = |error: io::Error| HostFault::Other(error.to_string());
     let input = sys::watch(input, Interest::WRITABLE).map_err(failed)?;
-    let mut line = Vec::new();
+    let (mut line, mut upload) = (Vec::new(), Upload::default());
     loop {
         match stream.next().map_err(|fault| HostFault::Other(fault.to_string()))? {
             // A login shell may print something first.
@@ -160,14 +153,8 @@ async fn hear(
                 line.extend_from_slice(text);
                 while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
                     let rest = line.split_off(end + 1);
-                    if let Some(machine) = line.strip_prefix(NEEDS.as_bytes()) {
-                        let machine = String::from_utf8_lossy(machine).trim().to_owned();
-                        let own = rustix::system::uname().machine().to_string_lossy().into_owned();
-                        if machine != own {
-                            let what = format!("its processor has another architecture: {machine}, not {own}");
-                            return Err(HostFault::Other(what));
-                        }
-                        send(&mut executable, &input).await.map_err(failed)?;
+                    if let Some(request) = line.strip_prefix(NEEDS.as_bytes()) {
+                        upload.answer(String::from_utf8_lossy(request).trim_end(), &input).await.map_err(failed)?;
                     } else {
                         said.add(&line);
                     }
@@ -194,21 +181,6 @@ async fn hear(
                     return Err(HostFault::Ended(Reason::ConnectionClosed));
                 }
             },
-        }
-    }
-}
-
-async fn send(file: &mut File, input: &AsyncFd<OwnedFd>) -> io::Result<()> {
-    let mut piece = vec![0; PIECE];
-    loop {
-        let bytes = file.read(&mut piece)?;
-        if bytes == 0 {
-            return Ok(());
-        }
-        match trunk::write_all(input, &piece[..bytes]).await {
-            // The launcher has ended; its status says more.
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
-            written => written?,
         }
     }
 }

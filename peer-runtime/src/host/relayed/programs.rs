@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::files::Transfer;
-use super::portable;
+use super::portable::{self, LOADER};
 use crate::cargo;
 use crate::launch::MAIN;
-use crate::loader::{FOLDER, LIBRARIES};
+use crate::loader::LIBRARY_PATH;
 use crate::process::SpawnRequest;
+use crate::wire::relay::RelayHello;
 
 #[derive(Debug, Default)]
 pub(super) struct Programs(tokio::sync::Mutex<HashMap<(PathBuf, SystemTime), CopiedProgram>>);
@@ -18,19 +19,18 @@ pub(super) struct Programs(tokio::sync::Mutex<HashMap<(PathBuf, SystemTime), Cop
 #[derive(Clone, Debug)]
 struct CopiedProgram {
     path: PathBuf,
-    /// Whether it uses the loader and the libraries that containers get.
+    /// Whether it uses the loader and the libraries of the relay's portable copy.
     has_own_loader: bool,
 }
 
 impl Programs {
-    /// Copies the program of a request to `directory` there, unless it was copied before. `number` is free for the file.
+    /// Copies the program of a request to the directory of the relay, unless it was copied before. `number` is free for the file.
     pub(super) async fn copy(
         &self,
         request: &mut SpawnRequest,
         mut transfer: Transfer<'_>,
         number: u64,
-        directory: &Path,
-        is_container: bool,
+        relay: &RelayHello,
     ) -> io::Result<()> {
         // The host cannot have it. Any other program must be there.
         if cargo::target_dir(&request.program).is_none() {
@@ -41,40 +41,42 @@ impl Programs {
         let copied = match all.get(&version) {
             Some(copied) => copied.clone(),
             None => {
-                let program = request.program.clone();
+                let (program, folder) = (request.program.clone(), relay.portable.clone());
                 // Not on the I/O thread: it may be large.
                 let read = tokio::task::spawn_blocking(move || {
                     let mut bytes = std::fs::read(program)?;
-                    // Fails for a program that is linked statically, which needs none.
-                    let has_own_loader = is_container && portable::set_loader(&mut bytes).is_ok();
+                    // A program that is linked statically has no loader.
+                    let has_own_loader = folder.and_then(|folder| portable::set_loader(&mut bytes, &folder)).is_some();
                     io::Result::Ok((bytes, has_own_loader))
                 });
                 let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
-                let path = Path::new(&number.to_string()).join(request.program.file_name().unwrap_or_default());
-                transfer.add(number, directory.join(&path), 0o700, &bytes).await?;
+                let name = request.program.file_name().unwrap_or_default();
+                let path = Path::new(&relay.directory).join(number.to_string()).join(name);
+                transfer.add(number, path.clone(), 0o700, &bytes).await?;
                 transfer.finish().await?;
-                let copied = CopiedProgram { path: directory.join(path), has_own_loader };
+                let copied = CopiedProgram { path, has_own_loader };
                 all.insert(version, copied.clone());
                 copied
             }
         };
         request.program = copied.path;
-        if copied.has_own_loader {
-            use_own_loader(request);
+        if copied.has_own_loader
+            && let Some(folder) = &relay.portable
+        {
+            use_own_loader(request, folder);
         }
         Ok(())
     }
 }
 
-/// Makes a program find the libraries of the container's folder. A node hides the variable from its children. Any other
+/// Makes a program find the libraries in `folder`. A node hides the variable from its children. Any other
 /// program would not, so the loader starts it.
-fn use_own_loader(request: &mut SpawnRequest) {
-    let (name, folder) = LIBRARIES;
+fn use_own_loader(request: &mut SpawnRequest, folder: &str) {
     if request.args.iter().any(|arg| arg == MAIN) {
-        request.env.push((name.into(), folder.into()));
+        request.env.push((LIBRARY_PATH.into(), folder.into()));
         return;
     }
-    let loader = PathBuf::from(format!("{FOLDER}/ld.so"));
+    let loader = Path::new(folder).join(LOADER);
     let program = std::mem::replace(&mut request.program, loader);
     request.args.splice(0..0, ["--library-path".into(), folder.into(), program.into()]);
 }

@@ -17,6 +17,7 @@ use super::directory::{self, Directory};
 use super::trunk::Trunk;
 use crate::io_thread;
 use crate::link::reader::Reader;
+use crate::loader;
 use crate::mutex::Mutex;
 use crate::options::EnvValue;
 use crate::process::{self, Output, Process, SpawnRequest, Spawned};
@@ -27,7 +28,9 @@ use crate::sys;
 use crate::threads;
 use crate::wire::frame::Stream;
 use crate::wire::keeper::{Exit, ProcessEvent, ProcessRequest};
-use crate::wire::relay::{FarSpawn, FarSpawnFailure, FromRelay, LIMIT, Pipe, PipeId, RELAY, RelayHello, ToRelay};
+use crate::wire::relay::{
+    FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
+};
 use crate::wire::{MAGIC, PROTOCOL};
 
 /// The lowest number of a descriptor for the connection, above the standard ones.
@@ -69,8 +72,10 @@ fn write(trunk: &Trunk, NewFile { number, path, mode, mut content }: NewFile) {
 /// If the arguments of this process ask for a relay, serves the origin, whose connection is standard input and output, and
 /// ends with it.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
-    if args.len() != 2 || args[1] != RELAY {
-        return;
+    match args {
+        [_, flag] if flag == RELAY => {}
+        [_, flag] if flag == PROBE => sys::exit_now(0),
+        _ => return,
     }
     sys::ignore_sigpipe();
     let served = io_thread::handle().block_on(io_thread::run(run()));
@@ -88,7 +93,8 @@ async fn run() -> io::Result<()> {
     let trunk = Arc::new(Trunk::new());
     trunk.outbox.open(output)?;
     trunk.outbox.send(MAGIC);
-    trunk.control(FromRelay::Hello(RelayHello { protocol: PROTOCOL, directory: directory.path().into() }));
+    let portable = loader::variable().map(|(_, folder)| folder.to_owned());
+    trunk.control(FromRelay::Hello(RelayHello { protocol: PROTOCOL, directory: directory.path().into(), portable }));
     let upkeep = trunk.begin_upkeep();
     let (files, new) = std::sync::mpsc::channel();
     let writes = Arc::clone(&trunk);

@@ -1,0 +1,54 @@
+//! Nodes in containers of a real Podman. The image is empty.
+
+use std::process::Command;
+
+use peer::prelude::*;
+
+use crate::docker::Image;
+use crate::failures::{FAILED, fails};
+use crate::installed::installed;
+use crate::support::*;
+use crate::survivors::{drive, kill_origins};
+
+/// Podman's defaults need a unified tree of control groups, and the right to raise limits.
+const ARGS: [&str; 4] = ["--network=none", "--runtime=runc", "--ulimit=nofile=1024", "--ulimit=nproc=4096"];
+
+#[peer_group]
+mod in_podman {
+    use super::*;
+
+    #[init_per_group]
+    async fn init_per_group() -> peer::Result<Image> {
+        installed("podman", "podman");
+        installed("runc", "runc");
+        Image::empty_in("podman")
+    }
+
+    #[peer_test]
+    async fn all_works(image: &Image) {
+        run(&mut drive("same::driven::all_works", &image.name(), &ARGS)).passed();
+    }
+
+    #[peer_test]
+    async fn a_missing_image_has_its_hint() {
+        fails("podman:localhost:1/none-such", &ARGS, &[FAILED, "check the name of the image"], |command| command);
+    }
+
+    /// `HOSTS_ROUNDS=1000` runs as many rounds. The end of the group looks for containers.
+    #[peer_test(timetrap = "off")]
+    async fn origins_are_killed_while_they_start_a_container(image: &Image) -> peer::Result {
+        kill_origins(&image.name(), &ARGS, Duration::from_secs(1), |command| command).await
+    }
+
+    #[end_per_group]
+    async fn no_container_is_left(image: &Image) -> peer::Result {
+        let containers = async || {
+            let mut command = Command::new("podman");
+            let listed = command.args(["ps", "--all", "--external"]).output().unwrap();
+            assert!(listed.status.success(), "{listed:?}");
+            let listed = String::from_utf8(listed.stdout).unwrap();
+            if listed.contains(image.name().trim_start_matches("podman:")) { Err(listed) } else { Ok(()) }
+        };
+        Ok(peer::eventually(DEADLINE, containers).await?)
+    }
+}

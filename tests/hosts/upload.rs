@@ -1,0 +1,75 @@
+//! What a host receives before its first node starts. Each host is this machine, in a mount namespace.
+
+use std::fs;
+use std::path::PathBuf;
+
+use peer::prelude::*;
+
+use crate::installed::installed;
+use crate::same;
+use crate::support::*;
+
+/// A host with an empty cache. `script` changes the host, and runs `"$@"`.
+fn host(script: &str) -> peer::Result<Host> {
+    if !rustix::process::geteuid().is_root() {
+        peer::skip("only root may change mounts");
+    }
+    let script = format!("cd \"$0\"; export XDG_CACHE_HOME=\"$0/a cache\"; {script}");
+    Ok(Host::command(("unshare", ["--mount", "sh", "-ec", &script])).args([priv_dir()?]))
+}
+
+/// A library that the test executable needs, and a shell does not.
+fn library() -> peer::Result<String> {
+    let maps = fs::read_to_string("/proc/self/maps")?;
+    Ok(maps.split_whitespace().find(|word| word.contains("/libgcc_s")).ok_or("libgcc_s is not loaded")?.to_owned())
+}
+
+#[remote]
+fn folder() -> PathBuf {
+    std::env::current_exe().unwrap().parent().unwrap().to_owned()
+}
+
+#[peer_test]
+async fn a_host_that_has_the_libraries_gets_only_the_compressed_executable() -> peer::Result {
+    installed("zstd", "zstd");
+    let peer = ct_peer!({ on: host("tee received | \"$@\"")? }).await?;
+    assert_eq!(fs::read_dir(peer.call(folder, ()).await?)?.count(), 1);
+    let received = fs::metadata(priv_dir()?.join("received"))?.len();
+    let whole = fs::metadata(std::env::current_exe()?)?.len();
+    assert!(received < whole / 2, "{received} of {whole} bytes");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_host_that_lacks_a_library_gets_it() -> peer::Result {
+    let host = host(&format!("mount --bind /dev/null {}; exec \"$@\"", library()?))?;
+    same::works(host.clone()).await?;
+    same::runs_a_server(host).await
+}
+
+#[peer_test]
+async fn a_host_with_an_old_library_gets_ours() -> peer::Result {
+    // The loader reports a missing version of symbols, as it does for an old C library.
+    let script = format!("sed s/GCC_3.3/GCC_1.3/g {0} >old; mount --bind old {0}; exec \"$@\"", library()?);
+    let peer = ct_peer!({ on: host(&script)? }).await?;
+    assert!(peer.call(folder, ()).await?.ends_with("peer-portable"));
+    Ok(())
+}
+
+#[peer_test]
+async fn a_host_of_another_architecture_gets_nothing() -> peer::Result {
+    let error = ct_peer!({ on: host("touch received; tee received | linux32 \"$@\"")? }).await.unwrap_err();
+    says(error, &["its processor has another architecture"]);
+    assert_eq!(fs::metadata(priv_dir()?.join("received"))?.len(), 0);
+    Ok(())
+}
+
+#[peer_test]
+async fn an_unusable_cache_has_its_hint() -> peer::Result {
+    for (option, hint) in [("noexec", "set XDG_CACHE_HOME"), ("ro", "set XDG_CACHE_HOME"), ("size=64k", "disk is full")]
+    {
+        let script = format!("mkdir -p 'a cache'; mount -t tmpfs -o {option} tmpfs 'a cache'; exec \"$@\"");
+        says(ct_peer!({ on: host(&script)? }).await.unwrap_err(), &[hint]);
+    }
+    Ok(())
+}
