@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use peer::prelude::*;
 
-#[path = "control/cpu.rs"]
+#[path = "common/cpu.rs"]
 mod cpu;
 #[path = "control/floor.rs"]
 mod floor;

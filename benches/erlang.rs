@@ -8,6 +8,9 @@ use std::time::Instant;
 use peer::erlang::Erlang;
 use peer::prelude::*;
 
+#[path = "common/cpu.rs"]
+#[allow(dead_code, reason = "another bench uses the rest of it")]
+mod cpu;
 #[path = "../tests/programs/installed.rs"]
 #[allow(dead_code, clippy::unwrap_used, reason = "of the tests, which use the rest of it")]
 mod installed;
@@ -18,6 +21,8 @@ mod table;
 
 use marks::{Mark, most};
 use table::Table;
+
+type Outcome<T = ()> = peer::Result<T>;
 
 const MARKS: [Mark; 9] = [
     most("boot on standard I/O: at most a tenth of Erlang's", "rust_standard_io_boot", "erl_standard_io_boot", 0.1),
@@ -53,6 +58,15 @@ async fn main() -> peer::Result {
         // A peer of the script below.
         return std::future::pending().await;
     }
+    for (is_bound, title) in [(false, "on all CPUs"), (true, "on one CPU, where a latency is work")] {
+        println!("\n== {title}");
+        cpu::bind(is_bound)?;
+        measure().await?;
+    }
+    Ok(())
+}
+
+async fn measure() -> Outcome {
     let mut table = Table::new();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/erlang/peers.escript");
     // Its EPMD serves the script, so that no daemon is left.
@@ -81,6 +95,7 @@ async fn main() -> peer::Result {
             times.push(begin.elapsed().as_secs_f64() * 1e6);
         }
         table.median(format!("peer_{connection:?}"), &times[500..], 1.0, "µs", None);
+        node.stop().await?;
     }
     marks::print(&table, &MARKS);
     Ok(())

@@ -3,6 +3,7 @@
 %% `erl_...` are Erlang nodes, and `rust_...` are nodes of the executable NODE.
 
 main([Node]) ->
+    ok = io:setopts([{encoding, unicode}]),
     {ok, _} = net_kernel:start(['bench-origin@localhost', shortnames]),
     [measure([{"erl_" ++ Kind, Options, erlang}, {"rust_" ++ Kind, Options#{exec => {Node, []}}, rust}])
      || {Kind, Options} <- [{"standard_io", #{connection => standard_io}}, {"tcp", #{connection => {{127, 0, 0, 1}, 0}}}, {"dist", #{}}]].
@@ -21,7 +22,7 @@ measure(Kinds) ->
         [element(1, timer:tc(fun() -> call(Peer, Options, M, abs, [1]) end)) || _ <- lists:seq(1, 250)]
     end,
     in_turns(2, Abs, Peers),
-    print("_call", 1, "µs", in_turns(20, Abs, Peers)),
+    print("_call", 1, "µs", in_turns(60, Abs, Peers)),
     Megabyte = binary:copy(<<"0123456789abcdef">>, 65536),
     Echo = fun({_, Peer, Options, Module}) ->
         {M, F} = case Module of erlang -> {binary, copy}; rust -> {bench, echo} end,

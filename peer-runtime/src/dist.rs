@@ -1,7 +1,8 @@
 //! Erlang distribution: makes this process a node of an Erlang cluster.
 //!
-//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. All connections run on the
-//! I/O thread. `encoded`, `control`, `functions`, `gen_server`, `handshake` and `table` do no I/O.
+//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. `readers` read the
+//! connections; all other I/O runs on the I/O thread.
+//! `encoded`, `control`, `functions`, `gen_server`, `handshake` and `table` do no I/O.
 
 mod built_in;
 mod call;
@@ -19,6 +20,7 @@ mod member;
 mod node;
 mod peers;
 mod process;
+mod readers;
 mod socket;
 mod table;
 mod user;
@@ -31,4 +33,5 @@ pub(crate) use functions::{Class, Done, Functions, Invocation, Outcome, serve};
 pub(crate) use member::Member;
 pub use node::{Node, NodeOptions, node};
 pub use process::{Process, Signal};
+pub(crate) use readers::{defer, may_defer};
 pub(crate) use table::Event;

@@ -28,6 +28,7 @@ mod debugger;
 mod descriptors;
 mod halt;
 mod input;
+mod lead;
 #[cfg(feature = "erlang")]
 pub(crate) mod otp;
 mod runtime;

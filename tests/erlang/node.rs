@@ -12,7 +12,7 @@ use std::os::fd::AsFd;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use peer::erlang::{Pid, Term};
+use peer::erlang::{Class, Pid, Term, raise};
 use peer::remote;
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,19 @@ fn echo(term: Term) -> Term {
 #[remote]
 fn sum(numbers: Vec<i64>) -> i64 {
     numbers.iter().sum()
+}
+
+#[remote]
+fn hang() {
+    loop {
+        std::thread::park();
+    }
+}
+
+#[remote]
+async fn throw_later(reason: Term) {
+    tokio::task::yield_now().await;
+    raise(Class::Throw, &reason)
 }
 
 #[remote]

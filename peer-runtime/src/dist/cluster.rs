@@ -155,7 +155,12 @@ impl Cluster {
 
     /// Runs a connection until it ends.
     async fn serve(self: Arc<Self>, node: &Atom, attempt: u64, stream: TcpStream) {
-        let connection = Arc::new(Connection::new(stream));
+        let connection = match stream.into_std() {
+            Ok(stream) => Arc::new(Connection::new(stream)),
+            Err(error) => {
+                return self.peers.lock().fail(node, attempt, &failed(node, ErrorKind::Io, error.to_string()));
+            }
+        };
         if self.peers.lock().is_current(node, attempt) {
             // The node has lost the old connection, and this one has not noticed it yet.
             self.disconnect(node, "the node has connected again");
@@ -167,16 +172,16 @@ impl Cluster {
             }
             self.report(&NodeEvent::Up(node.clone()));
         }
-        let mut receive = |frame: &[u8]| {
+        let this = Arc::clone(&self);
+        let receive = move |frame: &[u8]| {
             let received = control::decode(frame);
             if let Ok(Some((control, payload))) = received {
-                let sent = self.receive(control, payload);
-                self.route(sent);
+                this.route(this.receive(control, payload));
                 return true;
             }
             received.is_ok()
         };
-        let reason = connection.serve(self.ticktime, &mut receive).await;
+        let reason = connection.serve(self.ticktime, receive).await;
         self.lose(node, Some(&connection), &reason);
     }
 

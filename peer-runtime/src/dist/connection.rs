@@ -1,22 +1,19 @@
 //! A connection to another node, after the handshake: frames, ticks and a queue.
 
 use std::convert::Infallible;
-use std::io;
-use std::net::Shutdown;
-use std::sync::MutexGuard;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
-use socket2::SockRef;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 use super::control::LARGEST;
+use super::readers;
 use crate::mutex::Mutex;
 use crate::timeouts::{self, Deadline, NEXT_FRAME, TICK_ANSWER};
 
-/// How many bytes are read at once.
-const CHUNK: usize = 64 << 10;
 /// Senders wait while the queue has more bytes than this.
 const FULL: usize = 1 << 20;
 /// An empty frame: a sign of life.
@@ -26,7 +23,8 @@ const SILENT: u32 = 4;
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: TcpStream,
+    /// Non-blocking. The I/O thread does not watch it, or each message would wake that thread.
+    stream: Arc<TcpStream>,
     queue: Mutex<Queue>,
     /// Notified when the queue has something to write.
     left: Notify,
@@ -51,7 +49,7 @@ impl Connection {
     pub(super) fn new(stream: TcpStream) -> Self {
         let queue = Queue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
         let (left, waits, room, heard) = Default::default();
-        Self { stream, queue: Mutex::new(queue), left, waits, room, heard }
+        Self { stream: Arc::new(stream), queue: Mutex::new(queue), left, waits, room, heard }
     }
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
@@ -117,16 +115,20 @@ impl Connection {
         queue.bytes = Vec::new();
         queue.written = 0;
         // Fails if the other side has closed it already.
-        let _ = SockRef::from(&self.stream).shutdown(Shutdown::Both);
+        let _ = self.stream.shutdown(Shutdown::Both);
         drop(queue);
         self.room.notify_waiters();
     }
 
     /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it ended.
-    pub(super) async fn serve(&self, ticktime: Duration, handle: &mut (dyn FnMut(&[u8]) -> bool + Send)) -> String {
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        ticktime: Duration,
+        handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+    ) -> String {
         let why = tokio::select! {
             why = self.read(handle) => why,
-            error = self.write() => error.to_string(),
+            Err(error) = self.write() => error.to_string(),
             never = self.write_waiting() => match never {},
             () = self.tick(ticktime) => {
                 format!("it was silent for {}, its `net_ticktime`", timeouts::display(ticktime))
@@ -136,54 +138,40 @@ impl Connection {
         why
     }
 
-    async fn read(&self, handle: &mut (dyn FnMut(&[u8]) -> bool + Send)) -> String {
-        let mut chunk = vec![0; CHUNK];
-        let mut frames = Frames::default();
-        loop {
-            let read = match self.stream.readable().await {
-                Ok(()) => self.stream.try_read(&mut chunk),
-                Err(error) => Err(error),
-            };
-            match read {
-                Ok(0) => return "it closed the connection".to_owned(),
-                Ok(read) => {
-                    self.heard.fetch_add(read, Ordering::Relaxed);
-                    let mut answer = false;
-                    let mut take = |frame: &[u8]| {
-                        answer |= frame.is_empty();
-                        frame.is_empty() || handle(frame)
-                    };
-                    if !frames.add(&chunk[..read], &mut take) {
-                        return "it sent bytes that are no message".to_owned();
-                    }
-                    if answer {
-                        self.answer_tick();
-                    }
-                    // A node that sends without pause must not keep the I/O thread busy.
-                    if read == chunk.len() {
-                        tokio::task::yield_now().await;
-                    }
+    async fn read(self: &Arc<Self>, mut handle: impl FnMut(&[u8]) -> bool + Send + 'static) -> String {
+        let (this, mut frames) = (Arc::clone(self), Frames::default());
+        let consume = move |bytes: &[u8]| {
+            this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
+            let mut take = |frame: &[u8]| {
+                if frame.is_empty() {
+                    this.answer_tick();
                 }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return error.to_string(),
-            }
-        }
+                frame.is_empty() || handle(frame)
+            };
+            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent bytes that are no message".to_owned()) }
+        };
+        let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
+        ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
     }
 
-    /// Writes what senders have left in the queue. Returns the error that ends this.
-    async fn write(&self) -> io::Error {
+    /// Writes what senders have left in the queue, until that fails.
+    async fn write(&self) -> io::Result<Infallible> {
+        let write = || {
+            let mut queue = self.queue.lock();
+            queue.write(&self.stream)?;
+            if !queue.is_full() {
+                self.room.notify_waiters();
+            }
+            io::Result::Ok(())
+        };
         loop {
             self.left.notified().await;
             while !self.queue.lock().bytes.is_empty() {
-                if let Err(error) = self.stream.writable().await {
-                    return error;
-                }
-                let mut queue = self.queue.lock();
-                if let Err(error) = queue.write(&self.stream) {
-                    return error;
-                }
-                if !queue.is_full() {
-                    self.room.notify_waiters();
+                match write() {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?.writable().await?;
+                    }
+                    written => written?,
                 }
             }
         }
@@ -230,15 +218,11 @@ impl Queue {
     }
 
     /// Writes as much as the kernel takes.
-    fn write(&mut self, stream: &TcpStream) -> io::Result<()> {
+    fn write(&mut self, mut stream: &TcpStream) -> io::Result<()> {
         if self.bytes.is_empty() {
             return Ok(());
         }
-        match stream.try_write(&self.bytes[self.written..]) {
-            Ok(written) => self.written += written,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-            Err(error) => return Err(error),
-        }
+        self.written += stream.write(&self.bytes[self.written..])?;
         if self.written == self.bytes.len() {
             self.written = 0;
             self.bytes.clear();

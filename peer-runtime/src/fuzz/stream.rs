@@ -104,14 +104,12 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
         let most = arrived.saturating_mul(8).min(limit.saturating_add(4).saturating_mul(2)).max(ROOM);
         assert!(stream.room() <= most, "room for {} bytes after {arrived}, limit {limit}", stream.room());
         loop {
-            let waits = stream.has_frame();
+            let is_empty = stream.is_empty();
             match stream.next() {
-                Ok(None) => {
-                    assert!(!waits, "a frame that waited is not there");
-                    break;
-                }
+                Ok(None) => break,
+                _ if is_empty => panic!("an empty stream has an item"),
                 Ok(Some(Item::Console(text))) => {
-                    assert!(!waits && !text.is_empty(), "{} bytes of text; a frame waits: {waits}", text.len());
+                    assert!(!text.is_empty(), "a text without bytes");
                     found.add_text(text);
                 }
                 Ok(Some(Item::Frame(frame))) => {

@@ -121,6 +121,10 @@ impl Outgoing {
         state.queue.len() < HELD
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.state.lock().queue.is_empty()
+    }
+
     /// Sends the queue, or leaves it to the thread that is sending. Waits while the queue is too long: this slows down
     /// a thread that sends faster than the origin reads.
     pub(crate) fn flush(&self) {
@@ -135,6 +139,39 @@ impl Outgoing {
     /// thread.
     pub(crate) fn flush_if_idle(&self) {
         self.send_all(self.state.lock());
+    }
+
+    /// Does what [`flush_if_idle`](Self::flush_if_idle) does, for the thread that has to read next.
+    pub(crate) fn flush_before_read(&'static self) {
+        #[cfg(feature = "erlang")]
+        if let Some(encoder) = self.otp.get().filter(|encoder| encoder.framing == crate::wire::otp::Framing::Length) {
+            return self.flush_without_blocking(*encoder);
+        }
+        self.flush_if_idle();
+    }
+
+    /// Leaves to a new thread what the socket does not take at once. OTP's origin does not read while its own write
+    /// blocks, so both sides would wait for ever.
+    #[cfg(feature = "erlang")]
+    fn flush_without_blocking(&'static self, encoder: crate::wire::otp::Encoder) {
+        let mut state = self.state.lock();
+        if state.sending || state.finished || state.queue.is_empty() {
+            return;
+        }
+        let bytes = encoder.encode(&state.queue);
+        state.queue.clear();
+        // The thread notices a lost connection.
+        let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
+        state.sending = sent < bytes.len();
+        let send_rest = move || {
+            self.write_bytes(&bytes[sent..]);
+            self.state.lock().sending = false;
+            self.idle.notify_all();
+            self.flush_if_idle();
+        };
+        if state.sending && threads::spawn("peer-send", send_rest).is_err() {
+            (self.lost)();
+        }
     }
 
     /// Sends the queue and `last`, and drops later messages. Waits at most until `deadline`: the origin may not read.

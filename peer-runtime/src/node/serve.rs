@@ -1,20 +1,19 @@
 //! Serves the control connection with a leader and followers.
 //!
-//! The leader reads. Before it runs a call, it passes the lead on; afterwards it sends the reply itself. So a short
-//! call needs no second thread, and a long call blocks no other: one thread always reads. A thread that has finished
-//! its call takes the lead back if it is free, so a burst of calls runs without a wake-up for each. The replies of a
-//! burst are sent together, at the latest by the next leader.
+//! The leader reads. Before it runs a call, it frees the [`Lead`]; afterwards it sends the reply itself, and takes the
+//! lead back if it is still free. So a short call needs no second thread, and a long call blocks no other. The replies of
+//! a burst of calls are sent together, at the latest by the next leader.
 
 use std::thread;
 
 use super::boot::{self, Prepared};
+use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, call, halt};
 use crate::link::blocking::Incoming;
 use crate::mailbox::Message;
 #[cfg(feature = "erlang")]
 use crate::mailbox::Target;
-use crate::mutex::{Condvar, Mutex};
 use crate::owner::PeerEvent;
 use crate::panic::{self, PanicOutput};
 use crate::stacks;
@@ -22,39 +21,11 @@ use crate::sys;
 #[cfg(feature = "erlang")]
 use crate::term::Term;
 use crate::threads;
-use crate::timeouts::COME_BACK;
 use crate::wire::frame::Item;
-use crate::wire::message::{self, ToOrigin, ToPeer};
+use crate::wire::message::{self, Connect, ToOrigin, ToPeer};
 
 /// The stack size of a thread that runs calls: as much as a main thread usually has.
 const STACK: usize = 8 << 20;
-/// The most threads that wait for the lead. Further ones end.
-const WAITING: usize = 8;
-
-struct Lead {
-    incoming: Mutex<Incoming>,
-    /// How many threads wait for the lead.
-    waiting: Mutex<usize>,
-    came_back: Condvar,
-}
-
-impl Lead {
-    /// Counts this thread as waiting for the lead. Returns false if enough threads wait already.
-    fn come_back(&self) -> bool {
-        let mut waiting = self.waiting.lock();
-        if *waiting >= WAITING {
-            return false;
-        }
-        *waiting += 1;
-        self.came_back.notify_one();
-        true
-    }
-
-    /// Whether a thread waits for the lead. Gives a thread that has just replied a moment to come back.
-    fn has_follower_soon(&self) -> bool {
-        self.came_back.wait_while_for(self.waiting.lock(), COME_BACK, |waiting| *waiting == 0)
-    }
-}
 
 /// Serves a node without main: starts its threads, reports it as started, and never returns.
 pub(crate) fn serve_here(prepared: Prepared) -> ! {
@@ -85,8 +56,9 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
         otp.console.relay(&node.out);
         sys::at_exit_with(super::otp::finish);
     }
-    let incoming = Mutex::new(incoming);
-    let lead = Box::leak(Box::new(Lead { incoming, waiting: Mutex::new(0), came_back: Condvar::new() }));
+    let lead = Lead::new(incoming)
+        .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
+    let lead = Box::leak(Box::new(lead));
     // One thread leads and one runs calls. So a node that is started works even if it can start no more threads.
     if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
         boot::fail(&format!("cannot start a thread for calls: {error}; see `ulimit -u`"));
@@ -97,22 +69,28 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
 /// Starts a thread that takes the lead when it is free.
 fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
     // Counted from now on, so that no other thread also starts a follower.
-    *lead.waiting.lock() += 1;
+    if !lead.join() {
+        return Ok(());
+    }
     let run = move || {
         sys::watch_this_thread();
-        while serve(node, lead) && lead.come_back() {}
+        serve(node, lead);
+        while lead.join() {
+            serve(node, lead);
+        }
     };
     let spawned = thread::Builder::new().name("peer-call".to_owned()).stack_size(STACK).spawn(run);
     if spawned.is_err() {
-        *lead.waiting.lock() -= 1;
+        lead.leave();
     }
     spawned.map(drop)
 }
 
-/// Takes the lead until a call arrives, passes the lead on, and runs the call.
-fn serve(node: &'static NodeRuntime, lead: &'static Lead) -> bool {
-    let mut incoming = lead.incoming.lock();
-    *lead.waiting.lock() -= 1;
+/// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
+fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
+    // Only a thread that reads notices that heartbeats have stopped.
+    let must_read = matches!(node.spec.connect, Connect::Tcp { heartbeat: true, .. });
+    let mut incoming = lead.wait();
     loop {
         let frame = next_frame(node, &mut incoming);
         let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else { protocol_broken(node) };
@@ -127,8 +105,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) -> bool {
                 continue;
             }
         };
-        let is_followed = *lead.waiting.lock() > 0;
-        if !is_followed
+        if !lead.has_follower()
             && let Err(error) = follower(node, lead)
             && !lead.has_follower_soon()
         {
@@ -136,33 +113,32 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) -> bool {
             call::refuse(node, seq, &format!("the node cannot start a thread for it: {error}"));
             continue;
         }
-        // From here on another thread reads.
-        drop(incoming);
+        // What is read or queued already must not wait for this call.
+        if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
+            lead.pass(incoming);
+        } else {
+            lead.release(incoming);
+        }
         if !call::run(node, seq, &function, payload) {
             node.out.flush();
         }
-        // If the lead is still free and a frame waits, this thread takes the lead back, and its reply may go with the
-        // next one.
-        let back = lead.incoming.try_lock().filter(|incoming| incoming.stream.has_frame());
-        match back {
-            Some(back) => incoming = back,
-            None => {
-                node.out.flush();
-                return true;
-            }
+        // As the leader, this thread sends its reply before it waits for the next frame.
+        match lead.take() {
+            Some(leader) => incoming = leader,
+            None => return node.out.flush(),
         }
     }
 }
 
 /// Reads the next frame. It is copied, so that the next leader can read into the buffer.
-fn next_frame(node: &NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
+fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
     loop {
         match incoming.stream.next() {
             Ok(Some(Item::Frame(frame))) => return frame.to_vec(),
             Ok(None) => {}
             Ok(Some(Item::Console(_))) | Err(_) => protocol_broken(node),
         }
-        node.out.flush_if_idle();
+        node.out.flush_before_read();
         if incoming.fill() == 0 {
             halt::connection_lost();
         }

@@ -32,9 +32,17 @@ pub struct Erlang {
     flags: Vec<OsString>,
 }
 
-/// Small schedulers, since many nodes share the machine of a test. The last one keeps `~/.erlang` out of the test.
-const FLAGS: [[&str; 2]; 5] =
-    [["+S", "1:1"], ["+SDcpu", "1:1"], ["+SDio", "1"], ["+A", "1"], ["-boot", "no_dot_erlang"]];
+/// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
+/// busy machine. The last flag keeps `~/.erlang` out of the test.
+const FLAGS: [[&str; 2]; 7] = [
+    ["+S", "1:1"],
+    ["+SDcpu", "1:1"],
+    ["+SDio", "1"],
+    ["+A", "1"],
+    ["+sbwtdcpu", "none"],
+    ["+sbwtdio", "none"],
+    ["-boot", "no_dot_erlang"],
+];
 
 impl Erlang {
     /// A node of the `erl` in `PATH`.

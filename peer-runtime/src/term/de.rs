@@ -3,32 +3,19 @@
 //! It accepts what Erlang code writes for a value: an atom, a string or a binary for a `String`, a map, a record or a
 //! list of pairs for a struct.
 
+use std::any::type_name;
 use std::borrow::Cow;
 
-use serde::de::value::BorrowedBytesDeserializer;
+use serde::de::value::{BorrowedBytesDeserializer, SeqDeserializer};
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::display::shown;
 use super::error::InvalidTerm;
 use super::mapping::{ATOM, TERM, is_name, is_none, snake};
 use super::reader::{Reader, Token, magnitude, signed};
-use super::tag;
+use super::writer::{BYTES, TRUE};
 
 type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
-
-/// The term `true`.
-const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
-
-/// The terms of all bytes: the items of strings and binaries.
-static BYTES: [[u8; 2]; 256] = {
-    let mut bytes = [[tag::SMALL_INTEGER, 0]; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        bytes[byte][1] = byte as u8;
-        byte += 1;
-    }
-    bytes
-};
 
 /// Reads one term of a bounded depth.
 #[derive(Debug)]
@@ -269,8 +256,13 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let token = self.next()?;
-        self.items(token, None, visitor)
+        match self.next()? {
+            // Many times as fast as a term for each byte. Other types of items need that term.
+            Token::Binary(bytes) if type_name::<V::Value>() == type_name::<Vec<u8>>() => {
+                visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()))
+            }
+            token => self.items(token, None, visitor),
+        }
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value> {

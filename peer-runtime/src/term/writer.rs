@@ -2,6 +2,20 @@
 
 use super::tag;
 
+/// The term `true`.
+pub(super) const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
+
+/// The terms of all bytes: the items of strings and binaries.
+pub(super) static BYTES: [[u8; 2]; 256] = {
+    let mut bytes = [[tag::SMALL_INTEGER, 0]; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        bytes[byte][1] = byte as u8;
+        byte += 1;
+    }
+    bytes
+};
+
 /// Appends an atom. Readers refuse one of more than 255 characters.
 pub(crate) fn atom(out: &mut Vec<u8>, name: &str) {
     let name = &name.as_bytes()[..name.len().min(u16::MAX.into())];

@@ -140,8 +140,13 @@ impl Stream {
         Ok(item)
     }
 
-    pub(crate) fn has_frame(&self) -> bool {
-        self.carries == Carries::Frames && matches!(self.frame_range(), Ok(Some(_)))
+    /// Whether [`next`](Self::next) has used all bytes that have arrived.
+    pub(crate) fn is_empty(&self) -> bool {
+        #[cfg(feature = "erlang")]
+        if self.otp.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
+            return false;
+        }
+        self.start == self.end
     }
 
     fn frame_range(&self) -> Result<Option<(usize, usize)>, TooLong> {

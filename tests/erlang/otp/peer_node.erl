@@ -1,7 +1,7 @@
 %% What README.md asks of the Rust node, in Erlang: it lets the suite run with Erlang peers.
 -module(peer_node).
 -compile({no_auto_import, [exit/1]}).
--export([echo/1, sum/1, print/1, wait_for_message/1, panic/1, exit/1, block/1]).
+-export([echo/1, sum/1, print/1, wait_for_message/1, panic/1, exit/1, block/1, hang/0, throw_later/1]).
 
 echo(Term) ->
     Term.
@@ -25,6 +25,12 @@ send(To, Message) ->
 
 panic(Text) ->
     error({rust_panic, Text}).
+
+hang() ->
+    timer:sleep(infinity).
+
+throw_later(Reason) ->
+    throw(Reason).
 
 exit(Status) ->
     halt(Status).

@@ -53,6 +53,8 @@ more_cases() ->
     All = [dist, tcp, standard_io],
     [{All, started_by_ct_peer},
      {All, terms},
+     {All, full_buffers},
+     {All, long_calls},
      {All, errors_have_lines},
      {All, functions_as_values},
      {All, exit_status},
@@ -398,6 +400,24 @@ terms(Config) ->
     60000 = call(Peer, peer_node, sum, [[10000, 20000, 30000]]),
     ok = peer:stop(Control).
 
+%% The origin writes far more than the buffers hold before it reads a reply.
+full_buffers(Config) ->
+    is_erlang() andalso throw({skip, "this case checks the threads of a Rust peer"}),
+    Peer = {_, Control, _} = start(Config, #{}),
+    Bytes = binary:copy(<<7>>, case ?config(connection, Config) of standard_io -> 500; _ -> 30000 end),
+    Callers = [spawn_monitor(fun() -> Bytes = call(Peer, peer_node, echo, [Bytes]) end) || _ <- lists:seq(1, 1000)],
+    [receive {'DOWN', Monitor, process, _, Reason} -> normal = Reason end || {_, Monitor} <- Callers],
+    ok = peer:stop(Control).
+
+%% Calls that never return hold up no other.
+long_calls(Config) ->
+    Peer = {_, Control, _} = start(Config, #{}),
+    [begin
+         spawn(fun() -> catch call(Peer, peer_node, hang, []) end),
+         [N = call(Peer, peer_node, echo, [N]) || N <- lists:seq(1, 20)]
+     end || _ <- lists:seq(1, 5)],
+    ok = peer:stop(Control).
+
 errors_have_lines(Config) ->
     Peer = {_, Control, _} = start(Config, #{}),
     {error, {rust_panic, <<"é"/utf8>>}, [{peer_node, panic, _, Place} | _]} = raised(Peer, peer_node, panic, [<<"é"/utf8>>]),
@@ -406,6 +426,7 @@ errors_have_lines(Config) ->
     true = ?config(line, Place) > 0,
     {error, badarg, [{peer_node, sum, _, _} | _]} = raised(Peer, peer_node, sum, [[none]]),
     {error, undef, [{peer_node, no_such_function, [1, two], _} | _]} = raised(Peer, peer_node, no_such_function, [1, two]),
+    {throw, ball, _} = raised(Peer, peer_node, throw_later, [ball]),
     {exit, reason, _} = raised(Peer, erlang, exit, [reason]),
     6 = call(Peer, peer_node, sum, [[1, 2, 3]]),
     ok = peer:stop(Control).

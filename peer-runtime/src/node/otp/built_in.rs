@@ -13,6 +13,9 @@ use crate::term::{Atom, Charlist, Term, tag};
 use crate::threads;
 use crate::wire::message::{Function, Refusal};
 
+/// The modules of these functions.
+const MODULES: [&str; 9] = ["application", "code", "cover", "erlang", "init", "io", "net_kernel", "os", "sys"];
+
 /// The environments of applications: application, name and value.
 static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
 static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -45,7 +48,7 @@ pub(super) fn built_in(
     arguments: &[u8],
 ) -> Option<Result<Term, Raised>> {
     let Function::Named { module, name, .. } = function else { return None };
-    if module.contains("::") {
+    if !MODULES.contains(module) {
         return None; // Most calls: functions of Rust.
     }
     let Ok(Term::List(args)) = Term::decode(arguments) else { return None };

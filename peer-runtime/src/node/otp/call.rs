@@ -1,17 +1,21 @@
 //! Runs functions for callers of Erlang, which receive a term or an exception.
 
 use std::io::Write;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::task::Poll;
 
 use super::built_in::{applied, built_in};
 use super::exception::{Raise, Raised, arity, panicked, refused};
 use crate::codec::Encoding;
 use crate::dist::{self, Class, Done, Functions, Invocation};
-use crate::node::async_call::AsyncCall;
+use crate::mutex::Mutex;
+use crate::node::async_call::{self, AsyncCall};
 use crate::node::async_runtime;
 use crate::node::runtime::{self, NodeRuntime};
 use crate::panic::{self, PanicOutput};
 use crate::registry::{self, EncodedCall, Handler};
+use crate::sys;
 use crate::term::reader::Reader;
 use crate::wire::message::{Function, Refusal, ToOrigin};
 
@@ -21,7 +25,7 @@ const MARGIN: usize = 64;
 /// The encoded result of a function, or its exception.
 pub(in crate::node) type Outcome = Result<Vec<u8>, Raised>;
 
-/// Runs a function for the origin, and queues its reply.
+/// Runs a function for the origin, and queues its reply. Returns false if the reply must be sent at once.
 pub(in crate::node) fn run(
     node: &'static NodeRuntime,
     seq: Option<u64>,
@@ -43,9 +47,8 @@ pub(in crate::node) fn run(
             Ok(result) => node.queue(&ToOrigin::Reply { seq }, &result),
             Err((class, exception)) => node.queue(&ToOrigin::Raised { seq, class }, &exception),
         }
-        node.out.flush_if_idle();
     });
-    true
+    node.out.hold(|_| {})
 }
 
 /// The functions of this executable, for other nodes of an Erlang cluster.
@@ -57,7 +60,8 @@ impl Functions for Served {
         let Ok(runtime) = async_runtime::get() else { return };
         // For the places of panics. Does nothing in a node and in a test.
         panic::record_panics(PanicOutput::Print);
-        runtime.spawn_blocking(move || {
+        let run = move || {
+            let _entered = runtime.enter();
             let Invocation { module, function, arguments, .. } = invocation;
             let function = Function::Named { module: module.as_str(), name: function.as_str(), signature: "" };
             let node = runtime::get().filter(|node| node.otp.is_some());
@@ -71,7 +75,13 @@ impl Functions for Served {
                     Err((class, exception)) => raised(class, &exception),
                 });
             });
-        });
+        };
+        if dist::may_defer() {
+            thread_local!(static WATCHED: () = sys::watch_this_thread());
+            WATCHED.with(|()| dist::defer(Box::new(run)));
+        } else {
+            runtime.spawn_blocking(run);
+        }
     }
 }
 
@@ -144,17 +154,36 @@ pub(super) fn call(
                 Ok(runtime) => runtime,
                 Err(why) => return done(Err(refuse(Refusal::NotRun, &why))),
             };
-            let call = AsyncCall::new(function.to_string(), future);
+            let raised = Arc::default();
+            let call = AsyncCall::new(function.to_string(), until_raise(future, Arc::clone(&raised)));
             let arguments = arguments.to_vec();
             runtime.spawn(async move {
                 let outcome = std::future::poll_fn(|cx| call.poll(cx)).await;
                 let (module, name) = call.name().rsplit_once("::").unwrap_or(("", call.name()));
                 let function = Function::Named { module, name, signature: "" };
-                done(match outcome {
-                    Ok(outcome) => outcome.map_err(|(refusal, text)| refused(refusal, &text, &function, &arguments)),
-                    Err(panic) => Err(panicked(&panic, &function, &arguments)),
+                let raised = raised.lock().take();
+                done(match (raised, outcome) {
+                    (Some(raise), _) => Err(raise.encoded(&function, &arguments)),
+                    (None, Ok(outcome)) => {
+                        outcome.map_err(|(refusal, text)| refused(refusal, &text, &function, &arguments))
+                    }
+                    (None, Err(panic)) => Err(panicked(&panic, &function, &arguments)),
                 });
+                if let Some(node) = node {
+                    node.out.flush_if_idle();
+                }
             });
         }
     }
+}
+
+/// Ends `future` when it raises an exception, and stores the exception in `raised`. Panics pass through.
+fn until_raise(mut future: async_call::Future, raised: Arc<Mutex<Option<Raise>>>) -> async_call::Future {
+    Box::pin(std::future::poll_fn(move |cx| {
+        catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx))).unwrap_or_else(|payload| {
+            let raise = payload.downcast().unwrap_or_else(|panic| resume_unwind(panic));
+            *raised.lock() = Some(*raise);
+            Poll::Ready(Ok(Vec::new()))
+        })
+    }))
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::ffi::CString;
 use std::io;
+use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -86,12 +87,13 @@ impl Console {
     /// last request.
     pub(in crate::node) fn print(&self, out: &Outgoing) -> Option<oneshot::Receiver<Vec<u8>>> {
         let mut output = self.output.lock();
-        let mut buffer = [0; CHUNK];
+        // Runs before each reply, and mostly reads nothing.
+        let mut buffer = [MaybeUninit::uninit(); CHUNK];
         let mut answer = None;
         for _ in 0..PIPE / CHUNK {
-            let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else { break };
+            let Ok((bytes @ [_, ..], _)) = rustix::io::read(output.pipe, &mut buffer) else { break };
             let mut text = std::mem::take(&mut output.partial);
-            text.extend_from_slice(&buffer[..bytes]);
+            text.extend_from_slice(bytes);
             if let Err(error) = std::str::from_utf8(&text)
                 && error.error_len().is_none()
             {

@@ -16,7 +16,7 @@ pub(super) struct Raise {
 
 /// Raises an exception in the Erlang caller of this function, as `throw`, `error` and `exit` do there.
 ///
-/// In a caller of Rust, and in a function that is `async`, it is a panic.
+/// In a caller of Rust, it is a panic.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Class, raise};

@@ -78,6 +78,10 @@ impl Decoder {
         self.framing == Framing::Characters
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.start == self.halves.len()
+    }
+
     /// Takes the next item from `bytes`. Returns how many bytes it has used.
     pub(crate) fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
         match self.framing {
