@@ -171,6 +171,9 @@ pub mod prelude {
 ///
 /// `ct_peer!([..])` passes command line arguments. `ct_peer!({ key: value })` calls the method `key` of
 /// [`StartOptions`] for each pair. Any other expression is converted into `StartOptions`.
+///
+/// In a test, `ct_peer!(options, release)` also sets the [`release`](StartOptions::release). If that is a release of OTP
+/// that is not installed, the test is skipped: `ct_peer!({ erlang: Erlang::new() }, "27")`.
 #[macro_export]
 macro_rules! ct_peer {
     ($($options:tt)*) => { $crate::__ct_peer!($crate $($options)*) };

@@ -1,7 +1,7 @@
 //! `ct_peer!` and `ct_peer_name!`: a peer and a name that follow from the surrounding function.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
-use quote::quote;
+use quote::{ToTokens, quote};
 use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
 use syn::{Expr, Token};
@@ -9,10 +9,14 @@ use syn::{Expr, Token};
 use crate::errors::Errors;
 use crate::{path, start_option};
 
+const USAGE: &str = "`ct_peer!` takes options and a release";
+
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let (face, input) = path::split_face(input);
     let private = path::private();
+    let (input, release) = split_release(input);
+    let release = only_expression(USAGE, release, &mut errors);
     let default = quote!(#private::StartOptions::new());
     let options = match only_group(&input) {
         Some((Delimiter::Brace, pairs)) => {
@@ -24,7 +28,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             errors.at(input, "put the options in braces: `ct_peer!({ name: \"other\" })`");
             default
         }
-        _ => match only_expression("ct_peer!", input, &mut errors) {
+        _ => match only_expression(USAGE, input, &mut errors) {
             Some(Expr::Array(list)) => {
                 let arguments = start_option::arguments(list.elems.iter());
                 quote!(#default.args(#arguments))
@@ -33,14 +37,37 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         },
     };
     let here = here();
-    block(&face, &errors, &quote!(#private::ct_peer(#here, #options)))
+    let start = match release {
+        Some(Expr::Array(list)) => {
+            errors.at(list, "the second argument is a release: put all command line arguments into one list");
+            quote!(#private::ct_peer(#here, #options))
+        }
+        Some(release) => {
+            quote!(#private::ct_peer_or_skip(#here, #private::StartOptions::from(#options).release(#release)))
+        }
+        None => quote!(#private::ct_peer(#here, #options)),
+    };
+    block(&face, &errors, &start)
+}
+
+/// Splits `options, release`. Any other input is the options alone.
+fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
+    let parser = |input: ParseStream<'_>| {
+        let options = match input.peek(syn::token::Brace) || input.peek2(Token![,]) {
+            true => input.parse::<TokenTree>()?.into_token_stream(),
+            false => input.parse::<Expr>()?.into_token_stream(),
+        };
+        input.parse::<Token![,]>()?;
+        Ok((options, input.parse()?))
+    };
+    parser.parse2(input.clone()).unwrap_or((input, TokenStream::new()))
 }
 
 pub(crate) fn expand_name(input: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let (face, input) = path::split_face(input);
     let private = path::private();
-    let name = match only_expression("ct_peer_name!", input, &mut errors) {
+    let name = match only_expression("`ct_peer_name!` takes one argument", input, &mut errors) {
         Some(case) => quote!(#private::ct_peer_name_of(::core::module_path!(), #case)),
         None => {
             let here = here();
@@ -87,7 +114,7 @@ fn only_group(input: &TokenStream) -> Option<(Delimiter, TokenStream)> {
 }
 
 /// Parses the whole input as one expression. Returns `None` for empty input, and after an error.
-fn only_expression(macro_name: &str, input: TokenStream, errors: &mut Errors) -> Option<Expr> {
+fn only_expression(usage: &str, input: TokenStream, errors: &mut Errors) -> Option<Expr> {
     if input.is_empty() {
         return None;
     }
@@ -98,7 +125,7 @@ fn only_expression(macro_name: &str, input: TokenStream, errors: &mut Errors) ->
         if rest.is_empty() {
             return Ok(expression);
         }
-        Err(syn::Error::new_spanned(rest, format!("`{macro_name}` takes one argument: remove the others")))
+        Err(syn::Error::new_spanned(rest, format!("{usage}: remove the others")))
     };
     parser.parse2(input).map_err(|error| errors.add(error)).ok()
 }

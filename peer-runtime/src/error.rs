@@ -61,6 +61,8 @@ pub(crate) enum ErrorKind {
     BadArg,
     BadOption,
     NameInUse,
+    /// The requested release of OTP is not installed.
+    NotAvailable,
     /// The node is not connected: it is booting, stopping, or down for this reason.
     NoConnection(Option<Reason>),
     /// The control process has ended, so there is nothing left to stop or to call.
@@ -240,6 +242,11 @@ impl Error {
     /// Whether another node has the name.
     pub fn is_name_in_use(&self) -> bool {
         self.0.kind == ErrorKind::NameInUse
+    }
+
+    /// Whether the [`release`](crate::StartOptions::release) of OTP is not installed. Common Test's `not_available`.
+    pub fn is_not_available(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NotAvailable)
     }
 
     /// Whether the node was not connected: booting, stopping or down. OTP's `noconnection`. For a wait at a mailbox or

@@ -23,5 +23,5 @@ pub use cli::main;
 pub(crate) use declare::is_test_executable;
 pub use declare::*;
 pub(crate) use everywhere::FUNCTIONS;
-pub use skip::{comment, skip};
+pub use skip::{comment, ct_peer_or_skip, skip};
 pub use stock::run_test;

@@ -13,3 +13,5 @@ pub(crate) mod reader;
 pub(crate) mod tcp;
 #[cfg(feature = "erlang")]
 mod tcp_owner;
+#[cfg(feature = "erlang")]
+pub(crate) mod tunnel;

@@ -26,6 +26,8 @@ mod boot;
 mod call;
 mod debugger;
 mod descriptors;
+#[cfg(feature = "erlang")]
+mod distribution;
 mod halt;
 mod input;
 mod lead;

@@ -155,6 +155,9 @@ impl StartOptions {
     /// Starts the program of [`exec`](Self::exec) as it was in another release: a tag, a branch or a commit of the git
     /// repository of this package. Default: `"self"`, the program as it is. Mirrors the release of OTP's `?CT_PEER`.
     ///
+    /// For a node of Erlang, it is a release of OTP, such as `"27"`. The node runs the first `erl` in `PATH` that has this
+    /// release. If there is none, the start fails with `is_not_available`.
+    ///
     /// The first start builds the program with cargo, which may take longer than the time limit of a test. Later starts
     /// find it in the target directory. Call functions of another release with [`apply`](crate::Peer::apply).
     ///
@@ -339,6 +342,13 @@ impl StartOptions {
     pub fn frame_limit(mut self, bytes: usize) -> Self {
         self.frame_limit = Some(bytes);
         self
+    }
+
+    pub(crate) fn is_erlang(&self) -> bool {
+        #[cfg(feature = "erlang")]
+        return self.erlang.is_some();
+        #[cfg(not(feature = "erlang"))]
+        false
     }
 
     pub(crate) fn relays_console(&self) -> bool {

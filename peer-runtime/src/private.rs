@@ -7,7 +7,8 @@ pub use crate::harness::main;
 #[cfg(feature = "test")]
 pub use crate::harness::{
     Body, BodyFuture, Crashes, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind,
-    Leaks, Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ended, outcome, run, run_test,
+    Leaks, Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended,
+    outcome, run, run_test,
 };
 pub use crate::options::{Argument, Connection, Displayed, PeerDown, StartOptions};
 pub use crate::registry::{

@@ -7,6 +7,7 @@ use peer::prelude::*;
 use serde::Deserialize;
 
 use crate::installed::installed;
+use crate::support::{command, run};
 
 const CONNECTIONS: [Connection; 3] = [Connection::StandardIo, Connection::Tcp(0), Connection::Distribution];
 
@@ -23,7 +24,7 @@ async fn nodes() -> peer::Result<Vec<Peer>> {
     Ok(nodes)
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn functions_are_called_by_module_and_name() -> peer::Result {
     #[derive(Debug, Deserialize, PartialEq)]
     struct Counts {
@@ -41,7 +42,7 @@ async fn functions_are_called_by_module_and_name() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_text_is_evaluated() -> peer::Result {
     for node in nodes().await? {
         assert_eq!(node.eval::<u64>("X = 20, X + 22").await?, 42);
@@ -51,7 +52,7 @@ async fn a_text_is_evaluated() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn an_exception_has_class_reason_and_stack() -> peer::Result {
     for node in nodes().await? {
         let error = node.apply::<(), _>("erlang", "binary_to_atom", (5,)).await.unwrap_err();
@@ -74,7 +75,7 @@ async fn an_exception_has_class_reason_and_stack() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_call_that_takes_too_long_fails_alone() -> peer::Result {
     for node in nodes().await? {
         let slow = node.apply::<(), _>("timer", "sleep", (60_000,)).timeout(Duration::from_millis(50));
@@ -84,7 +85,7 @@ async fn a_call_that_takes_too_long_fails_alone() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn messages_go_both_ways() -> peer::Result {
     for node in nodes().await? {
         let inbox = mailbox::<(Atom, u32)>("inbox");
@@ -102,7 +103,7 @@ async fn messages_go_both_ways() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn what_a_node_prints_is_its_output() -> peer::Result {
     for node in nodes().await? {
         let () = node.eval("io:format(\"~p and ~ts~n\", [{a, 1}, \"é\"]), io:put_chars(user, <<\"raw\\n\">>)").await?;
@@ -118,7 +119,7 @@ async fn what_a_node_prints_is_its_output() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_call_that_ends_the_node_says_so() -> peer::Result {
     for node in nodes().await? {
         let error = node.eval::<()>("erlang:halt(7)").await.unwrap_err();
@@ -131,7 +132,7 @@ async fn a_call_that_ends_the_node_says_so() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn names_and_arguments_reach_the_node_or_fail() -> peer::Result {
     for connection in CONNECTIONS {
         let node = peer::start_link(erlang(connection).args(["--port", "0"])).await?;
@@ -146,7 +147,7 @@ async fn names_and_arguments_reach_the_node_or_fail() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn any_bytes_may_be_printed_between_messages() -> peer::Result {
     let node = peer::start_link(erlang(Connection::StandardIo)).await?;
     // `display` writes to the descriptor itself. The first character begins with a byte that messages use, too.
@@ -160,7 +161,7 @@ async fn any_bytes_may_be_printed_between_messages() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_node_reads_what_the_test_feeds() -> peer::Result {
     for connection in CONNECTIONS {
         let node = peer::start_link(erlang(connection).input(Input::Fed)).await?;
@@ -176,7 +177,7 @@ async fn a_node_reads_what_the_test_feeds() -> peer::Result {
     Ok(())
 }
 
-#[peer_test(crashes = "ignore")]
+#[peer_test(weight = 3, crashes = "ignore")]
 async fn an_end_has_its_status_and_its_slogan() -> peer::Result {
     for node in nodes().await? {
         node.apply_cast("erlang", "halt", (7,));
@@ -189,7 +190,7 @@ async fn an_end_has_its_status_and_its_slogan() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_boot_that_fails_says_why_at_once() -> peer::Result {
     for connection in CONNECTIONS {
         let begun = Instant::now();
@@ -206,7 +207,7 @@ async fn a_boot_that_fails_says_why_at_once() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn a_node_stops_by_each_policy() -> peer::Result {
     let limit = Duration::from_secs(20);
     for connection in CONNECTIONS {
@@ -219,7 +220,7 @@ async fn a_node_stops_by_each_policy() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn elixir_boots_and_answers() -> peer::Result {
     installed("elixir", "elixir");
     for connection in CONNECTIONS {
@@ -234,7 +235,7 @@ async fn elixir_boots_and_answers() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 20)]
 async fn twenty_nodes_start_at_once() -> peer::Result {
     installed("erl", "erlang-base");
     for connection in CONNECTIONS {
@@ -275,7 +276,7 @@ fn marked(mark: &str) -> Vec<String> {
     found
 }
 
-#[peer_test(crashes = "ignore", leaks = "report")]
+#[peer_test(weight = 3, crashes = "ignore", leaks = "report")]
 async fn nothing_survives_a_killed_origin() -> peer::Result {
     installed("erl", "erlang-base");
     for connection in 0..CONNECTIONS.len() {
@@ -293,7 +294,7 @@ async fn nothing_survives_a_killed_origin() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
+#[peer_test(weight = 3)]
 async fn faults_work_as_on_other_nodes() -> peer::Result {
     for node in nodes().await? {
         node.pause().await?;
@@ -306,5 +307,52 @@ async fn faults_work_as_on_other_nodes() -> peer::Result {
         node.stop().await?;
         assert!(node.apply::<(), _>("erlang", "node", ()).await.unwrap_err().is_noproc());
     }
+    Ok(())
+}
+
+#[peer_test(weight = 3)]
+async fn only_nodes_with_the_same_cookie_connect() -> peer::Result {
+    let start = |cookie| peer::start_link(erlang(Connection::StandardIo).erlang(Erlang::new().cookie(cookie)));
+    let node = start("oatmeal").await?;
+    assert_eq!(node.apply::<Atom, _>("erlang", "get_cookie", ()).await?, "oatmeal");
+    let command_line = std::fs::read_to_string(format!("/proc/{}/cmdline", node.os_pid().unwrap()))?;
+    assert!(!format!("{command_line} {}", node.options()).contains("oatmeal"));
+    for (cookie, answer) in [("oatmeal", "pong"), ("ginger", "pang")] {
+        let other: Atom = start(cookie).await?.apply("erlang", "node", ()).await?;
+        assert_eq!(node.apply::<Atom, _>("net_adm", "ping", (other,)).await?, answer);
+    }
+    Ok(())
+}
+
+#[peer_test(weight = 2)]
+async fn a_release_of_otp_is_found_in_the_path() -> peer::Result {
+    const RELEASE: &str = "erlang:system_info(otp_release)";
+    let release: String = ct_peer!(erlang(Connection::StandardIo)).await?.eval(RELEASE).await?;
+    let node = ct_peer!({ erlang: Erlang::new(), release: &release }).await?;
+    assert_eq!(node.eval::<String>(RELEASE).await?, release);
+    assert!(ct_peer!({ erlang: Erlang::new(), release: "7" }).await.unwrap_err().is_not_available());
+    assert!(ct_peer!(erlang(Connection::StandardIo), "v27").await.unwrap_err().is_bad_option());
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by `a_missing_release_skips_the_test`"]
+async fn needs_otp_7() -> peer::Result {
+    ct_peer!({ erlang: Erlang::new() }, "7").await?;
+    Ok(())
+}
+
+#[peer_test]
+async fn a_missing_release_skips_the_test() -> peer::Result {
+    let ran = run(command(std::env::current_exe()?).args(["--ignored", "needs_otp_7"]));
+    ran.passed().says(&["OTP 7 is not available"]);
+    Ok(())
+}
+
+#[peer_test(weight = 3)]
+async fn placement_leaves_erlang_nodes_here() -> peer::Result {
+    installed("erl", "erlang-base");
+    let mut command = command(std::env::current_exe()?);
+    run(command.arg("a_text_is_evaluated").env("PEER_PLACEMENT", "ssh:localhost")).passed().says(&["1 passed"]);
     Ok(())
 }

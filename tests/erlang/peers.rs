@@ -96,12 +96,12 @@ async fn run_origin_in(debian: &str) -> peer::Result {
     Ok(())
 }
 
-#[peer_test(timetrap = "5m", leaks = "report")]
+#[peer_test(timetrap = "5m", leaks = "report", weight = 20)]
 async fn erlang_nodes_work_with_otp_27() -> peer::Result {
     run_origin_in("trixie").await
 }
 
-#[peer_test(timetrap = "5m", leaks = "report")]
+#[peer_test(timetrap = "5m", leaks = "report", weight = 20)]
 async fn erlang_nodes_work_with_otp_29() -> peer::Result {
     run_origin_in("sid").await
 }

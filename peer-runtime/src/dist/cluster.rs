@@ -205,6 +205,10 @@ impl Cluster {
     }
 
     /// Reports a change. The caller holds the lock of the other nodes, so that each monitor sees every change once.
+    pub(super) fn connection(&self, node: &Atom) -> Option<Arc<Connection>> {
+        self.peers.lock().connection(node)
+    }
+
     fn report(&self, event: &NodeEvent) {
         self.monitors.lock().retain(|monitor| monitor.send(event.clone()).is_ok());
     }
@@ -217,7 +221,7 @@ impl Cluster {
                 left.extend(self.receive(control, payload));
                 continue;
             }
-            let connection = self.peers.lock().connection(&node);
+            let connection = self.connection(&node);
             // The function starts now, and its result often follows within microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
             let send = if is_start { Connection::send_with_next } else { Connection::send };
@@ -312,8 +316,7 @@ impl Cluster {
     /// Connects to a node, and waits while its queue is full.
     pub(super) async fn reach(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         self.connect(node).await?;
-        let connection = self.peers.lock().connection(node);
-        if let Some(connection) = connection
+        if let Some(connection) = self.connection(node)
             && io_thread::within(Deadline::after(ROOM), connection.has_room()).await.is_none()
         {
             let what = format!("the node has read no message for {}", timeouts::display(ROOM));

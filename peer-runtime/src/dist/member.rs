@@ -81,6 +81,14 @@ impl Member {
         self.route(&to.node, Control::Send { to: to.clone() }, message).await;
     }
 
+    /// Sends an encoded message to a connected node, and waits until it is written or the connection has ended.
+    pub(crate) async fn send_and_flush(&self, to: &Pid, message: Vec<u8>) {
+        self.0.route(vec![Sent::new(to, Control::Send { to: to.clone() }, message)]);
+        if let Some(connection) = self.0.connection(&to.node) {
+            connection.is_written().await;
+        }
+    }
+
     pub(crate) async fn send_to_name(&self, node: &Atom, name: &Atom, message: Vec<u8>) {
         let from = self.process().pid().clone();
         self.route(node, Control::SendToName { from, name: name.clone() }, message).await;

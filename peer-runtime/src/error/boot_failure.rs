@@ -57,6 +57,9 @@ pub(crate) enum BootPhase {
     /// A node of Erlang had booted, but could not start for this reason.
     #[cfg(feature = "erlang")]
     Erlang(String),
+    /// A node of Erlang had printed nothing, and had not connected by distribution.
+    #[cfg(feature = "erlang")]
+    Joining,
 }
 
 impl SpawnFault {
@@ -158,6 +161,11 @@ impl BootFailure {
             }
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
                 "its main must call `started()` on the value that `enter_booting()` returned"
+            }
+            #[cfg(feature = "erlang")]
+            (BootPhase::Joining, Reason::Exited(1)) => {
+                "Erlang exits without a message if it needs more than 5s to connect to its origin; if the machine is \
+                busy, give tests that start several nodes a `weight`"
             }
             // Other exit statuses and signals are failures of the program itself.
             (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {

@@ -3,6 +3,9 @@
 use std::panic::resume_unwind;
 
 use super::everywhere;
+use crate::error::Error;
+use crate::options::StartOptions;
+use crate::origin::Peer;
 use crate::panic::Skip;
 use crate::scope;
 use crate::truncate;
@@ -32,6 +35,20 @@ pub fn skip(why: impl Into<String>) -> ! {
         scope.panics().skip(&why);
     }
     resume_unwind(Box::new(Skip(why)))
+}
+
+/// Implements `ct_peer!(options, release)`: skips the test if that release of OTP is not installed.
+pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output = Result<Peer, Error>> + use<> {
+    let release = options.release.clone().unwrap_or_default();
+    let start = scope::ct_peer(path, options);
+    async move {
+        match start.await {
+            Err(error) if error.is_not_available() => {
+                skip(format!("OTP {release} is not available: add its `bin` to PATH"))
+            }
+            started => started,
+        }
+    }
 }
 
 /// Adds a line to the report of the test that calls it; Common Test's `ct:comment/1`. JSON and JUnit reports always

@@ -59,16 +59,18 @@ impl Packets {
     /// Sends a term without its version.
     pub(crate) async fn send(&self, term: &[u8]) -> io::Result<()> {
         let length = u32::try_from(term.len() + 1).map_err(io::Error::other)?.to_be_bytes();
-        let bytes = [&length, &[tag::VERSION][..], term].concat();
-        let mut left = &bytes[..];
-        while !left.is_empty() {
-            self.socket.writable().await?;
-            match self.socket.try_write(left) {
-                Ok(written) => left = &left[written..],
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        write_all(&self.socket, &[&length, &[tag::VERSION][..], term].concat()).await
     }
+}
+
+pub(super) async fn write_all(socket: &UnixStream, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        socket.writable().await?;
+        match socket.try_write(bytes) {
+            Ok(written) => bytes = &bytes[written..],
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }

@@ -68,14 +68,15 @@ fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Pr
         Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
         _ => {
             return Err(io::Error::other(
-                "the boot specification is from another version of `peer`; rebuild both sides with the same one",
+                "the boot specification is from another version of `peer`; rebuild both sides with the same one \
+                (`Connection::Distribution` needs the feature `erlang` on both)",
             ));
         }
     };
     debug(&spec, "read the boot specification");
     let frames = match spec.connect {
         Connect::StandardIo => Some(descriptors::take_output()?),
-        Connect::Tcp { .. } => None,
+        _ => None,
     };
     let input = match spec.terminal {
         Some(pid) => {
@@ -105,7 +106,7 @@ impl Prepared {
         &self.spec.name
     }
 
-    /// Connects to the origin if the connection is TCP, and sends the hello.
+    /// Connects to the origin unless the connection is standard I/O, and sends the hello.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
         let Self {
             spec,
@@ -138,6 +139,13 @@ impl Prepared {
                     })?;
                 incoming = Incoming { fd: read, stream: Stream::frames(spec.frame_limit as usize) };
                 debug(&spec, "connected");
+                write
+            }
+            #[cfg(feature = "erlang")]
+            (Connect::Distribution { origin, cookie, epmd_port }, _) => {
+                let options = crate::dist::node().name(&*spec.name).cookie(cookie).epmd_port(*epmd_port);
+                let (read, write) = super::distribution::connect(options, origin)?;
+                incoming.fd = read;
                 write
             }
             (Connect::StandardIo, None) => return Err(io::Error::other("cannot redirect standard output")),

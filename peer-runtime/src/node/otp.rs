@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::boot::{self, Prepared};
-use super::{descriptors, halt, input, runtime};
+use super::{descriptors, distribution, halt, input, runtime};
 use crate::dist;
 use crate::io_thread;
 use crate::link::blocking::Incoming;
@@ -41,13 +41,14 @@ const PARENT: &str = "PEER_OTP";
 /// The program that starts the processes of an Erlang node.
 const STARTER: &str = "erl_child_setup";
 
-/// This process as a node of the cluster of its Erlang origin. `None` if it is in none.
+/// This process as a node of the cluster of its origin: as a named peer of Erlang, or with
+/// [`Connection::Distribution`](crate::Connection::Distribution). `None` if it is in no cluster.
 ///
 /// ```
 /// assert!(peer::erlang::own_node().is_none());
 /// ```
 pub fn own_node() -> Option<Arc<dist::Node>> {
-    runtime::get()?.otp.as_ref()?.cluster.get().cloned()
+    distribution::node().or_else(|| runtime::get()?.otp.as_ref()?.cluster.get().cloned())
 }
 
 /// Sends a message of the origin to a process of this node. Returns false if the node is in no cluster.

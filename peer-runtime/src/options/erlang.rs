@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::Exec;
 use crate::dist::{Member, Node};
+use crate::error::{Error, ErrorKind};
 
 /// A peer that is a node of Erlang or Elixir. Needs the feature `erlang`, and an installed Erlang from OTP 25 on.
 ///
@@ -21,9 +22,10 @@ use crate::dist::{Member, Node};
 /// assert_eq!(sum, 6);
 /// # node.stop().await?; Ok(()) }
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Erlang {
     cluster: Option<Member>,
+    cookie: Option<String>,
     install: Option<PathBuf>,
     release: Option<PathBuf>,
     is_elixir: bool,
@@ -113,6 +115,42 @@ impl Erlang {
         self
     }
 
+    /// Makes the node distributed, with this cookie. It can connect to the other peers of this process that have the same
+    /// one. The cookie appears on no command line and in no report. Default: that of its cluster, which is random.
+    ///
+    /// The start fails with `is_bad_option` together with [`cluster`](Self::cluster), which has a cookie of its own.
+    ///
+    /// ```
+    /// let erlang = peer::erlang::Erlang::new().cookie("secret");
+    /// assert_eq!(erlang.to_string(), "Erlang.cookie(..)");
+    /// ```
+    pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
+        self.cookie = Some(cookie.into());
+        self
+    }
+
+    pub(crate) fn given_cookie(&self) -> Option<&str> {
+        self.cookie.as_deref()
+    }
+
+    /// Uses the first installation in `PATH` that has this release of OTP.
+    pub(super) fn select(&mut self, release: &str) -> Result<(), Error> {
+        let refuse = |fault| Err(Error::option("release", format!("{release:?}"), fault));
+        if release.parse::<u8>().is_err() {
+            return refuse("write a major release of OTP, such as \"27\"");
+        }
+        if self.install.is_some() {
+            return refuse("`Erlang::install` selects a release, too: remove one of them");
+        }
+        let found = installations("erl").find(|root| root.join("releases").join(release).is_dir());
+        self.install = Some(found.ok_or_else(|| {
+            let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
+            Error::new(ErrorKind::NotAvailable, "starting a peer", what)
+                .hint("add its directory `bin` to the end of PATH")
+        })?);
+        Ok(())
+    }
+
     pub(crate) fn release_directory(&self) -> Option<&Path> {
         self.release.as_deref()
     }
@@ -134,6 +172,9 @@ impl Erlang {
         let is_refused = |flag: &&str| matches!(*flag, "-name" | "-sname" | "-setcookie");
         if let Some(flag) = self.flags.iter().filter_map(|flag| flag.to_str()).find(is_refused) {
             return Err(format!("`{flag}` is not allowed: `.cluster(&node)` gives the node a name and a cookie"));
+        }
+        if self.cookie.is_some() && self.cluster.is_some() {
+            return Err("the cluster has its own cookie: set it with `erlang::node().cookie(..)`".to_owned());
         }
         let in_install = |directory: &Path| directory.join("bin/erl");
         let mut program = self.install.as_deref().map_or_else(|| PathBuf::from("erl"), in_install);
@@ -196,24 +237,37 @@ impl Release {
     }
 }
 
+/// The root of each installation whose `bin/program` is in `PATH`, directly or by a link.
+fn installations(program: &str) -> impl Iterator<Item = PathBuf> {
+    let directories: Vec<_> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
+    let root =
+        move |directory: PathBuf| Some(directory.join(program).canonicalize().ok()?.parent()?.parent()?.to_owned());
+    directories.into_iter().filter_map(root)
+}
+
 /// The directories with the modules of the `elixir` in `PATH`.
 fn elixir_libraries() -> Option<Vec<PathBuf>> {
-    let path = std::env::var_os("PATH")?;
-    let elixir =
-        std::env::split_paths(&path).map(|directory| directory.join("elixir")).find(|elixir| elixir.exists())?;
-    let home = elixir.canonicalize().ok()?.parent()?.parent()?.join("lib");
+    let home = installations("elixir").next()?.join("lib");
     let libraries = std::fs::read_dir(home).ok()?.filter_map(|entry| Some(entry.ok()?.path().join("ebin")));
     Some(libraries.filter(|library| library.is_dir()).collect())
 }
 
+// Leaves the cookie out.
+impl fmt::Debug for Erlang {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
 impl fmt::Display for Erlang {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, install, release, is_elixir, code_paths, apps, flags } = self;
+        let Self { cluster, cookie, install, release, is_elixir, code_paths, apps, flags } = self;
         f.write_str(if *is_elixir { "Erlang.elixir()" } else { "Erlang" })?;
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| format!("{path:?}"));
         let list = |items: String, is_empty: bool| (!is_empty).then_some(items);
         let set = [
             ("cluster", cluster.as_ref().map(|member| member.name().to_owned())),
+            ("cookie", cookie.as_ref().map(|_| "..".to_owned())),
             ("install", path(install)),
             ("release", path(release)),
             ("pa", list(format!("{code_paths:?}"), code_paths.is_empty())),

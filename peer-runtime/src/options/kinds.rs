@@ -32,7 +32,8 @@ pub enum Connection {
     Tcp(u16),
     /// TCP: the origin listens on this address and port, or on a free port for 0.
     TcpAt(IpAddr, u16),
-    /// Erlang distribution, for nodes of Erlang only. The node is in the cluster of a hidden node of this process.
+    /// Erlang distribution. The node joins the cluster of a hidden node of this process, where nodes of Erlang and Rust
+    /// can call each other. It works on this machine only.
     #[cfg(feature = "erlang")]
     Distribution,
 }

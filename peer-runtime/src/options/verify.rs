@@ -28,6 +28,7 @@ impl StartOptions {
             return refuse("exec", exec, fault);
         }
         if self.exec.is_none()
+            && !self.is_erlang()
             && let Some(release) = &self.release
         {
             return refuse("release", format!("{release:?}"), "set `exec`, too: the name of the program");
@@ -93,6 +94,10 @@ impl StartOptions {
             self.connection = Connection::StandardIo;
             return Ok(self);
         }
+        #[cfg(feature = "erlang")]
+        if let (Some(erlang), Some(release)) = (&mut self.erlang, &self.release) {
+            erlang.select(release)?;
+        }
         if let Some(dir) = &self.current_dir {
             let absolute = std::path::absolute(dir);
             self.current_dir = Some(absolute.map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?);
@@ -125,8 +130,10 @@ impl StartOptions {
     fn verify_erlang(&self) -> Result<(), Error> {
         let Some(erlang) = &self.erlang else {
             return match self.connection {
-                Connection::Distribution => {
-                    refuse("connection", "Distribution", "only nodes of Erlang have it: set `erlang`, too")
+                Connection::Distribution
+                    if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() =>
+                {
+                    refuse("connection", "Distribution", "it reaches only nodes on this machine")
                 }
                 _ => Ok(()),
             };
@@ -140,7 +147,7 @@ impl StartOptions {
         if let Some((option, _, fault)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
             return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {fault}"));
         }
-        erlang.command().map(drop).or_else(|fault| refuse("erlang", erlang, fault))
+        Ok(())
     }
 
     fn verify_directory(&self) -> Result<(), Error> {

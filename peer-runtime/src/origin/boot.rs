@@ -206,6 +206,8 @@ pub(super) async fn begin(
     let erlang =
         erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
+    #[cfg(feature = "erlang")]
+    let spec = erlang.complete(spec);
     let readiness = Readiness::before(options).await?;
     let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
     let (shared, ends) = PeerShared::new(Parts {

@@ -63,20 +63,22 @@ impl ConnectionContext {
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
         self.relay(console, tasks)?;
-        if let Some(listener) = listener {
+        let Some(frames) = frames else {
             // The pipe is empty, so it takes the whole frame. `EPIPE` means that the process has ended: its exit status
             // says more.
             match rustix::io::write(&stdin, boot) {
                 Ok(_) | Err(rustix::io::Errno::PIPE) => {}
                 Err(error) => return Err(error.into()),
             }
-            tasks.push(io_thread::spawn(self.connect(listener)));
-        } else if let Some(frames) = frames {
-            self.shared.outbox.open(stdin)?;
-            self.shared.outbox.send(boot);
-            let stream = Stream::text(self.shared.frame_limit);
-            tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(frames)?, stream, context: self }.run()));
-        }
+            if let Some(listener) = listener {
+                tasks.push(io_thread::spawn(self.connect(listener)));
+            }
+            return Ok(());
+        };
+        self.shared.outbox.open(stdin)?;
+        self.shared.outbox.send(boot);
+        let stream = Stream::text(self.shared.frame_limit);
+        tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(frames)?, stream, context: self }.run()));
         Ok(())
     }
 

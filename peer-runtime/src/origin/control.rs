@@ -128,8 +128,7 @@ async fn run(new: New) {
     let (ended, ending) = watch::channel(false);
     let heartbeat = matches!(spec.connect, Connect::Tcp { heartbeat: true, .. });
     // An Erlang node answers none.
-    #[cfg(feature = "erlang")]
-    let heartbeat = heartbeat && shared.options.erlang.is_none();
+    let heartbeat = heartbeat && !shared.options.is_erlang();
     let context = ConnectionContext {
         shared: Arc::clone(&shared),
         token: spec.token,
@@ -147,6 +146,11 @@ async fn run(new: New) {
         #[cfg(feature = "erlang")]
         None if control.shared.options.erlang.is_some() => {
             erlang::attach(context, stdin, frames, console, listener, &mut tasks)
+        }
+        #[cfg(feature = "erlang")]
+        None if matches!(spec.connect, Connect::Distribution { .. }) => {
+            erlang::attach_tunnel(context.clone(), &mut tasks)
+                .and_then(|()| context.attach(stdin, None, console, None, &boot, &mut tasks))
         }
         None => context.attach(stdin, frames, console, listener, &boot, &mut tasks),
     };
@@ -419,6 +423,13 @@ impl Control {
         let has_exec = shared.options.exec.is_some();
         let phase = match &self.readiness {
             Some(readiness) => readiness.phase(),
+            #[cfg(feature = "erlang")]
+            None if shared.options.is_erlang()
+                && shared.options.connection == crate::options::Connection::Distribution
+                && shared.tail().is_empty() =>
+            {
+                BootPhase::Joining
+            }
             None if shared.hello.get().is_some() => BootPhase::Entered { has_exec },
             None if has_exec && shared.tail().contains(launch::FLAG) => BootPhase::Refused,
             None => BootPhase::Hello { has_exec },

@@ -21,7 +21,7 @@ use crate::link::tcp::Listener;
 use crate::mailbox::Target;
 use crate::mutex::Mutex;
 use crate::name;
-use crate::options::Connection;
+use crate::options::{Connection, Erlang};
 use crate::process::SpawnRequest;
 use crate::term::{Atom, Term};
 use crate::wire::frame::Stream;
@@ -32,20 +32,36 @@ mod distribution;
 mod eval;
 mod io_server;
 mod state;
+mod tunnel;
 
 pub(super) use calls::{raised, start_applications};
 pub use eval::Eval;
 pub(super) use io_server::request as io_request;
 pub(super) use state::ErlangNode;
+pub(super) use tunnel::attach as attach_tunnel;
 
-/// Completes the command line of a node. Does nothing for other peers.
+/// Finds the cluster of a node, and completes the command line of an Erlang node.
 pub(super) async fn prepare(
     launch_spec: &LaunchSpec,
     listener: Option<&Listener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangNode, Error> {
     let LaunchSpec { name, options, .. } = launch_spec;
-    let Some(erlang) = &options.erlang else { return Ok(ErlangNode::default()) };
+    let is_control = options.connection == Connection::Distribution;
+    let cookie = options.erlang.as_ref().and_then(Erlang::given_cookie);
+    let member = match options.erlang.as_ref().and_then(Erlang::member) {
+        Some(member) => Some(member.clone()),
+        None if is_control || cookie.is_some() => Some(distribution::own_node(cookie).await?),
+        None => None,
+    };
+    if member.is_some() && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
+        let fault = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
+        return Err(Error::option("name", name, fault));
+    }
+    let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
+    let Some(erlang) = &options.erlang else {
+        return Ok(ErlangNode { control: Mutex::new(control), ..ErlangNode::default() });
+    };
     let directory = launch_spec.owner.make_dir(name)?;
     // That of an earlier process stays.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
@@ -63,25 +79,12 @@ pub(super) async fn prepare(
     if let Some(listener) = listener {
         launch::erlang::dial(request, &listener.addresses);
     }
-    let is_control = options.connection == Connection::Distribution;
-    let member = match erlang.member() {
-        Some(member) => Some(member.clone()),
-        None if is_control => Some(distribution::own_node().await?),
-        None => None,
-    };
-    let mut control = None;
     if let Some(member) = member {
-        if !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
-            let fault = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
-            return Err(Error::option("name", name, fault));
-        }
         write_cookie(&directory, member.cookie()).map_err(|error| {
             Error::new(ErrorKind::Io, "starting a peer", format!("cannot write its cookie: {error}"))
         })?;
-        let process = is_control.then(|| member.process());
-        let origin = process.as_ref().map(|process| distribution::origin(process.pid()));
+        let origin = control.as_ref().map(|(_, process)| distribution::origin(process.pid()));
         launch::erlang::join(request, name, &member, &directory, origin);
-        control = process.map(|process| (member, process));
     }
     Ok(ErlangNode { dump: Some(dump), control: Mutex::new(control), ..ErlangNode::default() })
 }
@@ -121,8 +124,7 @@ pub(super) fn attach(
     // Such a node says no hello.
     shared.greet(Hello { build: 0, os_pid: shared.os_pid(), host: name::short_host(), home: 0 });
     let stream = Stream::otp(Decoder::new(framing, read_to_origin), shared.frame_limit);
-    let control = shared.erlang.control.lock().take();
-    if let Some((member, process)) = control {
+    if let Some((member, process)) = shared.erlang.take_control() {
         let (ours, carried) = Packets::pair()?;
         distribution::carry(member, process, carried)?;
         rustix::io::ioctl_fionbio(&ours, true)?;

@@ -38,10 +38,10 @@ pub(crate) struct BootSpec {
     pub(crate) directory: Option<OsString>,
 }
 
-// Leaves the token out, so that no log contains it.
+// Leaves the token and the cookie out, so that no log contains them.
 impl fmt::Debug for BootSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BootSpec").field("name", &self.name).field("connect", &self.connect).finish_non_exhaustive()
+        f.debug_struct("BootSpec").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
@@ -52,6 +52,9 @@ pub(crate) enum Connect {
     StandardIo,
     /// By TCP, at the first address that answers. `heartbeat` is set if the connection can be half-open.
     Tcp { addresses: Vec<SocketAddr>, heartbeat: bool },
+    /// By distribution, to the process with this encoded pid.
+    #[cfg(feature = "erlang")]
+    Distribution { origin: Vec<u8>, cookie: String, epmd_port: u16 },
 }
 
 /// The function that a call or a cast names.

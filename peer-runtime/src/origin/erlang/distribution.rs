@@ -4,7 +4,7 @@ use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
 
 use crate::dist::gen_server::{self, Request};
 use crate::dist::{self, Event, Outcome, Process};
@@ -15,10 +15,17 @@ use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Term, writer};
 use crate::timeouts::{Deadline, UNLIMITED};
 
-/// The node of this process for peers that name no other.
-pub(super) async fn own_node() -> Result<dist::Member, Error> {
-    static NODE: OnceCell<dist::Node> = OnceCell::const_new();
-    Ok(NODE.get_or_try_init(|| dist::node().start()).await?.member())
+/// The node of this process for peers that name no other. Each cookie has one; the default cookie is random.
+pub(super) async fn own_node(cookie: Option<&str>) -> Result<dist::Member, Error> {
+    static NODES: Mutex<Vec<(Option<String>, dist::Node)>> = Mutex::const_new(Vec::new());
+    let mut nodes = NODES.lock().await;
+    if let Some((_, node)) = nodes.iter().find(|(its, _)| its.as_deref() == cookie) {
+        return Ok(node.member());
+    }
+    let node = cookie.map_or_else(dist::node, |cookie| dist::node().cookie(cookie)).start().await?;
+    let member = node.member();
+    nodes.push((cookie.map(str::to_owned), node));
+    Ok(member)
 }
 
 /// Carries the control connection between `socket` and the node that has the pid of `process`, until the socket is closed.

@@ -1,4 +1,4 @@
-//! What the origin keeps for a node of Erlang.
+//! What the origin keeps for a node of Erlang, and for a Rust node that distribution controls.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,8 +8,10 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::sync::Notify;
 
-use crate::dist::{Member, Process};
+use crate::dist::{Member, Process, encoded};
 use crate::mutex::Mutex;
+use crate::term::Term;
+use crate::wire::message::{BootSpec, Connect};
 
 /// What the origin keeps for such a node.
 #[derive(Debug, Default)]
@@ -26,6 +28,20 @@ pub(in crate::origin) struct ErlangNode {
 }
 
 impl ErlangNode {
+    pub(super) fn take_control(&self) -> Option<(Member, Process)> {
+        self.control.lock().take()
+    }
+
+    /// Makes a Rust node connect by distribution, if that is its control connection.
+    pub(in crate::origin) fn complete(&self, spec: BootSpec) -> BootSpec {
+        let Some((member, process)) = &*self.control.lock() else { return spec };
+        let origin = encoded::term(&Term::Pid(process.pid().clone()));
+        let connect =
+            Connect::Distribution { origin, cookie: member.cookie().to_owned(), epmd_port: member.epmd_port() };
+        // So `Peer::node` is its name in the cluster.
+        BootSpec { connect, host: spec.host.or_else(|| Some("localhost".to_owned())), ..spec }
+    }
+
     /// Whether it has begun its crash dump.
     pub(in crate::origin) fn dumps(&self) -> bool {
         self.dump.as_ref().is_some_and(|dump| dump.exists())

@@ -1,0 +1,67 @@
+//! Distribution as the control connection to a Rust origin.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, OnceLock};
+
+use super::runtime;
+use crate::dist::{self, encoded};
+use crate::io_thread;
+use crate::link::packets::Packets;
+use crate::link::tunnel;
+use crate::mutex::{Condvar, Mutex};
+use crate::sys;
+use crate::term::Term;
+use crate::threads;
+use crate::timeouts::{Deadline, LAST_WORDS};
+
+struct Joined {
+    node: Arc<dist::Node>,
+    /// The sending end of the control connection.
+    output: OwnedFd,
+    /// A forked child must not end the connection.
+    os_pid: u32,
+}
+
+static JOINED: OnceLock<Joined> = OnceLock::new();
+/// Whether the last frame has left this process.
+static IS_SENT: Mutex<bool> = Mutex::new(false);
+static SENT: Condvar = Condvar::new();
+
+pub(super) fn node() -> Option<Arc<dist::Node>> {
+    JOINED.get().map(|joined| Arc::clone(&joined.node))
+}
+
+/// Joins the cluster of the process `origin`. Returns the reading and the writing end of the control connection.
+pub(super) fn connect(options: dist::NodeOptions, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+    let Ok(Term::Pid(origin)) = Term::decode(origin) else { return Err(io::Error::other("the origin sent no pid")) };
+    let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
+    let (member, mut process) = (node.member(), node.process());
+    threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
+    let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
+    let own = encoded::term(&Term::Pid(process.pid().clone()));
+    // An error closes a socket, and that ends the node.
+    io_thread::spawn(async move { drop(tunnel::receive(received, &mut process).await) });
+    io_thread::spawn(async move {
+        member.send_and_flush(&origin, own).await;
+        let _ = tunnel::send(sent, &member, &origin).await;
+        *IS_SENT.lock() = true;
+        SENT.notify_one();
+    });
+    let _ = JOINED.set(Joined { node, output: output.try_clone()?, os_pid: std::process::id() }); // A node connects once.
+    sys::at_exit(finish);
+    Ok((input, output))
+}
+
+/// Waits until the frames that the node has written have left this process.
+extern "C" fn finish() {
+    let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
+    let deadline = Deadline::after(LAST_WORDS);
+    if let Some(node) = runtime::get() {
+        // A later write would fail, and end the process with another status.
+        node.out.finish(&[], deadline);
+    }
+    if rustix::net::shutdown(&joined.output, rustix::net::Shutdown::Write).is_ok() {
+        SENT.wait_while_for(IS_SENT.lock(), deadline.left(), |is_sent| !*is_sent);
+    }
+}

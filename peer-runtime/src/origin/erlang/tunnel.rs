@@ -1,0 +1,63 @@
+//! Distribution as the control connection of a Rust node.
+
+use std::future::pending;
+use std::io;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::io_thread;
+use crate::link::packets::Packets;
+use crate::link::reader::Reader;
+use crate::link::tunnel;
+use crate::origin::connection::{ConnectionContext, FrameReader};
+use crate::term::Term;
+use crate::timeouts::{Deadline, LAST_WORDS};
+use crate::wire::frame::Stream;
+
+/// Carries the frames of a node, whose first message is its pid. The task ends when all frames are handled.
+pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
+    let (member, mut process) = context.shared.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
+    let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
+    for fd in [&input, &output] {
+        rustix::io::ioctl_fionbio(fd, true)?;
+    }
+    context.shared.outbox.open(output)?;
+    // The last frames may be on their way when the node has ended, so the reader ends with the tunnel.
+    let (open, closed) = watch::channel(false);
+    let mut ending = std::mem::replace(&mut context.ending, closed);
+    let stream = Stream::text(context.shared.frame_limit);
+    let frames = FrameReader { reader: Reader::new(input)?, stream, context };
+    let carry = async move {
+        let _open = open;
+        let first = tokio::select! {
+            biased;
+            first = process.message(Deadline::at(None)) => first,
+            () = io_thread::is_set(&mut ending) => None,
+        };
+        let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else { return };
+        // Each error ends the connection, and the control process reports that.
+        let receive = async {
+            process.monitor(&node).await.map_err(io::Error::other)?;
+            tunnel::receive(received, &mut process).await
+        };
+        let send = async {
+            let _ = tunnel::send(sent, &member, &node).await;
+            tunnel::close(&member, &node).await;
+            pending().await
+        };
+        let give_up = async {
+            io_thread::is_set(&mut ending).await;
+            Deadline::after(LAST_WORDS).passed().await;
+        };
+        tokio::select! {
+            _ = receive => {}
+            () = send => {}
+            () = give_up => {}
+        }
+    };
+    tasks.push(io_thread::spawn(async move {
+        tokio::join!(carry, frames.run());
+    }));
+    Ok(())
+}
