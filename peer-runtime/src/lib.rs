@@ -34,6 +34,7 @@ mod random;
 mod reason;
 mod sanitize;
 mod secure_dir;
+mod sort;
 mod stack_frame;
 mod state;
 mod threads;

@@ -2,12 +2,12 @@
 
 use crate::mutex::Mutex;
 use crate::truncate;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
-use std::sync::{MutexGuard, OnceLock};
+use std::sync::{LazyLock, MutexGuard, OnceLock};
 
 /// The longest name that the option `name` accepts, in bytes.
 pub(crate) const LONGEST: usize = 255;
@@ -41,7 +41,7 @@ pub(crate) fn of_program(path: &Path) -> String {
 
 /// Appends to the prefix how many names with it this process has made, and the process id.
 fn numbered(prefix: &str) -> String {
-    static NUMBERS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
+    static NUMBERS: LazyLock<Mutex<HashMap<String, u64>>> = LazyLock::new(Mutex::default);
     let mut numbers = NUMBERS.lock();
     let number = numbers.entry(prefix.to_owned()).or_default();
     *number += 1;

@@ -31,6 +31,7 @@ const LEAVES: &[&str] = &[
     "reason",
     "sanitize",
     "secure_dir",
+    "sort",
     "stack_frame",
     "state",
     "term",

@@ -9,6 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{PidfdFlags, Signal};
 
 use super::{Found, Seen, command, pid};
+use crate::sort;
 use crate::timeouts::{Deadline, KILLED, LOOK_AGAIN, OBEY};
 use crate::wire::keeper::{KEEPER, LeakedProcess};
 
@@ -132,7 +133,7 @@ impl SubtreeKill {
         let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
         let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
-        all.sort_unstable_by_key(|(started, leaked)| (*started, leaked.pid));
+        sort::by_key(&mut all, |(started, leaked)| (*started, leaked.pid));
         all.into_iter().map(|(_, leaked)| leaked).collect()
     }
 }

@@ -11,6 +11,7 @@ use super::runtime::{Flavor, RuntimeSpec};
 use crate::options::{Connection, StartOptions};
 use crate::origin::Peer;
 use crate::registry::SourceLocation;
+use crate::sort;
 
 /// Every `#[peer_test]` of this executable.
 #[cfg(not(test))]
@@ -161,7 +162,7 @@ impl Test {
 /// The tests in the order of the sources.
 pub(crate) fn tests() -> Vec<&'static Test> {
     let mut tests: Vec<_> = TESTS.iter().collect();
-    tests.sort_unstable_by_key(|test| (test.place, test.module, test.name));
+    sort::by_key(&mut tests, |test| (test.place, test.module, test.name));
     tests
 }
 

@@ -2,6 +2,7 @@
 
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 use crate::registry::SourceLocation;
+use crate::sort;
 
 /// A group and everything in it. The outermost group is the suite, and so the whole plan.
 pub(crate) struct Branch {
@@ -61,7 +62,7 @@ impl Branch {
                 inner.sort();
             }
         }
-        self.items.sort_by_key(Item::place);
+        sort::by_key(&mut self.items, Item::place);
     }
 
     /// All tests in it, in order.
@@ -113,7 +114,7 @@ pub(crate) fn before_in_sequence(test: &Test) -> usize {
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
     let mut around: Vec<_> = GROUPS.iter().filter(|group| is_in(test.module, group.module)).collect();
-    around.sort_unstable_by_key(|group| group.module.len());
+    sort::by_key(&mut around, |group| group.module.len());
     around
 }
 

@@ -1,6 +1,5 @@
 //! The executables and libraries of which the frames are part.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 
@@ -20,18 +19,18 @@ pub(super) struct Module {
 }
 
 /// By device and inode.
-static MODULES: Mutex<BTreeMap<(u64, u64), &'static Module>> = Mutex::new(BTreeMap::new());
+static MODULES: Mutex<Vec<((u64, u64), &'static Module)>> = Mutex::new(Vec::new());
 
 impl Module {
     fn of(file: &File) -> Option<&'static Self> {
         let metadata = file.metadata().ok()?;
         let (mut modules, id) = (MODULES.lock(), (metadata.dev(), metadata.ino()));
-        if let Some(module) = modules.get(&id) {
+        if let Some((_, module)) = modules.iter().find(|(known, _)| *known == id) {
             return Some(module);
         }
         let object = &*Box::leak(Box::new(object::File::parse(sys::map_file(file).ok()?).ok()?));
         let module = &*Box::leak(Box::new(Self { object, names: Mutex::new(Names::of(object)) }));
-        modules.insert(id, module);
+        modules.push((id, module));
         Some(module)
     }
 
