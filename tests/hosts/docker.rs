@@ -111,7 +111,7 @@ async fn kill_at_random(image: String, label: String) -> peer::Result {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["--ignored", "--exact", "docker::driven"]).stdout(Stdio::null()).stderr(Stdio::null());
     command.env("HOSTS_IMAGE", image).env("HOSTS_LABEL", &label).env("HOSTS_PAUSES", pauses.to_string());
-    let mut origin = command.spawn()?;
+    let mut origin = without_harness(&mut command).spawn()?;
     pass(Duration::from_millis(rand::random_range(0..1500))).await;
     match rand::random_range(0..4) {
         0 => {

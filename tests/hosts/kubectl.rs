@@ -1,7 +1,7 @@
 //! Nodes in the pods of a real Kubernetes cluster. Their image has BusyBox, and no C library.
 
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use peer::prelude::*;
 
@@ -107,12 +107,29 @@ mod in_kubernetes {
         kill_origins(&template, &[], Duration::from_secs(3), |command| cluster.configure(command)).await
     }
 
+    #[peer_test(weight = 4)]
+    async fn an_origin_is_killed_after_its_template_is_gone(cluster: &Cluster) -> peer::Result {
+        let template = cluster.template("labels: {case: gone}", BUSYBOX)?;
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["--exact", "unchanged::calls::reach_all"]).env("PEER_PLACEMENT", &template);
+        let mut origin = cluster.configure(without_harness(&mut command)).stdout(Stdio::null()).spawn()?;
+        let pods = || cluster.kubectl(&["get", "pods", "--selector=case=gone", "--output=name"]);
+        peer::eventually(DEADLINE, async || !pods().is_empty()).await?;
+        std::fs::remove_file(template.trim_start_matches("kubectl:"))?;
+        origin.kill()?;
+        origin.wait()?;
+        Ok(peer::eventually(DEADLINE, async || pods().is_empty()).await?)
+    }
+
     #[end_per_group]
     async fn only_the_running_pod_is_left(cluster: &Cluster) -> peer::Result {
         let pods = async || match &*cluster.kubectl(&["get", "pods", "--all-namespaces", "--output=name"]) {
             "pod/db-0\n" => Ok(()),
             left => Err(left.to_owned()),
         };
-        Ok(peer::eventually(DEADLINE, pods).await?)
+        peer::eventually(DEADLINE, pods).await?;
+        // A killed cluster would leave the control groups of the pod.
+        cluster.kubectl(&["delete", "pod", "db-0", "--now", "--timeout=30s"]);
+        Ok(())
     }
 }

@@ -27,14 +27,16 @@ pub(crate) fn all_is_the_same(placement: &str, set: impl FnOnce(&mut Command) ->
 #[peer::test]
 async fn each_host_behind_ssh_adds_slots() {
     let slots = |placement: &str, flags: &[&str]| {
-        let mut command = command(std::env::current_exe().unwrap());
+        // With one processor, the free memory does not decide.
+        let mut command = command("taskset");
+        command.args(["--cpu-list", &rustix::thread::sched_getcpu().to_string()]).arg(std::env::current_exe().unwrap());
         command.args(["--format=json", "no_such_test"]).args(flags).env("PEER_PLACEMENT", placement);
         let ran = run(command.env_remove("PEER_JOBS").env_remove("RUST_TEST_THREADS"));
         let started: serde_json::Value = serde_json::from_str(ran.stdout.lines().next().unwrap()).unwrap();
         started["slots"].as_u64().unwrap()
     };
     let here = slots("", &[]);
-    assert_eq!(slots("ssh:a,b,a", &[]), (2 * here).min(256));
+    assert_eq!(slots("ssh:a,b,a", &[]), 2 * here);
     assert_eq!(slots("docker:a,b", &[]), here);
     assert_eq!(slots("ssh:a,b", &["--jobs=3"]), 3);
 }

@@ -88,7 +88,7 @@ pub(crate) async fn kill_origins(
 ) -> peer::Result {
     for _ in 0..std::env::var("HOSTS_ROUNDS").map_or(Ok(8), |rounds| rounds.parse())? {
         let mut command = select(Command::new(std::env::current_exe()?), "same::driven::all_works", host, args);
-        let mut origin = set(&mut command).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let mut origin = set(without_harness(&mut command)).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         pass(within.mul_f64(rand::random())).await;
         origin.kill()?;
         origin.wait()?;

@@ -73,3 +73,10 @@ async fn an_unusable_cache_has_its_hint() -> peer::Result {
     }
     Ok(())
 }
+
+#[peer_test]
+async fn a_user_without_a_home_has_a_temporary_cache() -> peer::Result {
+    let peer = ct_peer!({ on: host("unset XDG_CACHE_HOME; HOME=/proc TMPDIR=$0 exec \"$@\"")? }).await?;
+    assert!(peer.call(folder, ()).await?.starts_with(priv_dir()?.canonicalize()?.join("peer-cache-0")));
+    Ok(())
+}

@@ -23,7 +23,7 @@ peer = { path = "PEER", default-features = false, features = ["node"] }
 [workspace]
 "#;
 
-/// A store whose rows have the format of its release.
+/// A store whose rows have the format of its release. With an argument, it starts only together with so many nodes.
 const SOURCE: &str = r#"
 #[peer::remote]
 fn write(file: String, row: String) {
@@ -37,7 +37,14 @@ fn read(file: String) -> String {
 }
 
 fn main() {
-    let _node = peer::node::enter();
+    let node = peer::node::enter_booting();
+    if let Some(quorum) = std::env::args().nth(1) {
+        let members = peer::priv_dir().unwrap().join("..");
+        while std::fs::read_dir(&members).unwrap().flatten().filter(|entry| entry.path().is_dir()).count() < quorum.parse().unwrap() {
+            std::thread::yield_now();
+        }
+    }
+    node.started();
     loop {
         std::thread::park();
     }
@@ -100,7 +107,7 @@ mod driven {
         Ok(())
     }
 
-    #[peer_test(exec = "toy", versions("v1", "v2"), nodes = 3, timetrap = "10m")]
+    #[peer_test(exec = "toy", versions("v1", "v2"), nodes = 3, args = [3], timetrap = "10m")]
     #[ignore = "run by `two_releases_form_a_cluster`"]
     async fn takes_versions_in_turn(nodes: Nodes) -> peer::Result {
         let (file, mut rows) = (priv_dir()?.join("rows"), Vec::new());

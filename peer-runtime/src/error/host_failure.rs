@@ -101,6 +101,7 @@ const SAID: &[Known] = &[
     (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
     (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
     // kubectl
+    (&["kubectl: not found", "kubectl: command not found"], "install `kubectl` on this machine", false),
     (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
     (
         &["the pod has ended", "completed pod", "container not found"],
@@ -108,11 +109,12 @@ const SAID: &[Known] = &[
         false,
     ),
     (
-        &["The connection to the server", "connect: connection refused"],
+        &["The connection to the server", "failed to download openapi"],
         "check the cluster: `kubectl cluster-info`",
         true,
     ),
     (&["(NotFound)"], "check the name of the pod, its namespace and the context: `kubectl get pods`", false),
+    (&["waiting for pod"], "`kubectl get events` shows what happened to the pod", true),
 ];
 
 impl HostFailure {

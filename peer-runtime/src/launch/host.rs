@@ -66,11 +66,12 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             args.extend([pod.clone(), "--".into(), "sh".into(), "-c".into(), script(executable).into()]);
         }
         Launcher::PodTemplate(template) => {
-            // The command that deletes the pod runs in another directory.
-            let template = std::path::absolute(template).map_or_else(|_| template.clone(), OsString::from);
+            // The keeper deletes the pod from another directory, and the paths of the user may be relative.
+            let directory = std::env::current_dir().unwrap_or_default();
             let command = |script: &str| {
-                let leading = ["-c", include_str!("host/pod.sh"), "sh", &name].map(OsString::from);
-                [&leading[..], &[template.clone(), script.into()], &host.args].concat()
+                let shell = ["-c", include_str!("host/pod.sh"), "sh"].map(OsString::from);
+                [&shell[..], &[(&directory).into(), (&name).into(), template.clone(), script.into()], &host.args]
+                    .concat()
             };
             program = OsStr::new("sh");
             args = command(&script(executable));

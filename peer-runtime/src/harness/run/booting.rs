@@ -1,6 +1,6 @@
 //! The nodes of a test while they boot.
 
-use std::future::{Future, ready};
+use std::future::{Future, poll_fn, ready};
 use std::pin::Pin;
 use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
@@ -32,22 +32,26 @@ impl Booting {
                 [] => options.clone(),
                 versions => options.clone().release(versions[rank as usize % versions.len()]),
             };
-            let mut start = Box::pin(ct_peer(&path, options));
+            let mut boot: Boot = Box::pin(ct_peer(&path, options));
             // The first poll starts the boot. `nodes` polls it again, and waits for it.
-            match start.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Ready(result) => Box::pin(ready(result)),
-                Poll::Pending => start,
-            }
+            advance(&mut boot, &mut Context::from_waker(Waker::noop()));
+            boot
         };
         Self { boots: (0..test.nodes).map(begin).collect(), each: test.each }
     }
 
     /// Waits until all nodes have booted, and runs `each` for them.
-    pub(super) async fn nodes(self) -> Result<Nodes, Fault> {
+    pub(super) async fn nodes(mut self) -> Result<Nodes, Fault> {
         let mut nodes = Vec::new();
-        // All boots continue in parallel on the I/O thread, whichever this loop waits for.
-        for boot in self.boots {
-            nodes.push(boot.await.map_err(Fault::Boot)?);
+        let mut left = &mut self.boots[..];
+        while let Some((boot, later)) = left.split_first_mut() {
+            let booted = poll_fn(|cx| {
+                // A node of another release is spawned by the poll after its build, and this node may wait for it.
+                later.iter_mut().for_each(|boot| advance(boot, cx));
+                boot.as_mut().poll(cx)
+            });
+            nodes.push(booted.await.map_err(Fault::Boot)?);
+            left = later;
         }
         if let Some(each) = self.each {
             for (rank, node) in nodes.iter().enumerate() {
@@ -56,6 +60,13 @@ impl Booting {
             }
         }
         Ok(Nodes::new(nodes))
+    }
+}
+
+/// Polls a boot, and keeps its result for the next poll.
+fn advance(boot: &mut Boot, cx: &mut Context<'_>) {
+    if let Poll::Ready(result) = boot.as_mut().poll(cx) {
+        *boot = Box::pin(ready(result));
     }
 }
 

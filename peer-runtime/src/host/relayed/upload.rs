@@ -7,6 +7,7 @@ use std::os::fd::OwnedFd;
 
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{portable, trunk};
 use crate::launch::{self, EXECUTABLE};
@@ -17,12 +18,16 @@ use crate::process::{self, OWN, Output, SpawnRequest, Spawned};
 use crate::reason::Reason;
 use crate::sys;
 
+/// Limits how many uploads run at once: each has the executable in memory.
+static UPLOADS: Semaphore = Semaphore::const_new(4);
+
 #[derive(Default)]
 pub(super) struct Upload {
     /// The folder that the host fills.
     folder: String,
     /// The name and the content of each file that it still needs.
     files: VecDeque<(OsString, Vec<u8>)>,
+    permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Upload {
@@ -33,6 +38,9 @@ impl Upload {
         let own = rustix::system::uname().machine().to_string_lossy().into_owned();
         if machine != own {
             return Err(io::Error::other(format!("its processor has another architecture: {machine}, not {own}")));
+        }
+        if self.permit.is_none() {
+            self.permit = UPLOADS.acquire().await.ok();
         }
         if folder != self.folder {
             folder.clone_into(&mut self.folder);

@@ -1,22 +1,33 @@
 # Runs on this machine. Creates a pod from a template, runs a script in it, and deletes the pod.
-# The arguments: the name of the pod, the template, the script, and the flags of kubectl. With an empty script, it only
-# deletes the pod.
-name=$1 template=$2 script=$3
-shift 3
-patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"$name\"}}}"
-manifest=$(kubectl patch "$@" --local --filename="$template" --type=merge --patch="$patch" --output=json) || exit
+# The arguments: the working directory, the name of the pod, the template, the script, and the flags of kubectl. With an
+# empty script, it only deletes the pod.
+cd "$1"
+name=$2 template=$3 script=$4
+shift 4
 
-pod() { printf %s "$manifest" | kubectl "$@" --filename=-; }
-delete() { pod delete "$@" --now --wait=false >/dev/null 2>&1; }
+render() {
+    kubectl patch "$@" --local --filename="$template" --type=merge --output=json \
+        --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"$name\"}}}"
+}
+
+# Tries for a while: the cluster may not answer, and a killed `kubectl create` may still create the pod.
+delete() {
+    for _ in 1 2 3 4 5 6 7 8; do
+        printf %s "$manifest" | kubectl delete "$@" --filename=- --now --wait=false >/dev/null 2>&1 && return
+        sleep 0.25
+    done
+}
 
 if test -z "$script"; then
-    # A command that was killed may still create it.
-    for _ in 1 2 3 4 5 6 7 8; do delete "$@" && exit; sleep 0.25; done
+    # The template may set the namespace, but it may be gone by now.
+    manifest=$(render "$@") || manifest="{\"apiVersion\": \"v1\", \"kind\": \"Pod\", \"metadata\": {\"name\": \"$name\"}}"
+    delete "$@"
     exit
 fi
 
-trap 'delete "$@"' EXIT
-created=$(pod create "$@" --output=jsonpath='{.kind} {.metadata.namespace}') || exit
+manifest=$(render "$@") || exit
+trap 'delete "$@" --ignore-not-found' EXIT
+created=$(printf %s "$manifest" | kubectl create "$@" --filename=- --output=jsonpath='{.kind} {.metadata.namespace}') || exit
 test "${created% *}" = Pod || { echo "$template must describe one Pod" >&2; exit 1; }
 set -- "$@" --namespace="${created#* }"
 
@@ -29,7 +40,7 @@ while :; do
     Succeeded* | Failed*) echo "the pod has ended: $state" >&2; exit 1 ;;
     *Err* | *BackOff* | *InvalidImageName*) echo "the pod cannot start: $state" >&2; exit 1 ;;
     "$previous") ;;
-    *) echo "the pod is $state" >&2 ;;
+    *) echo "waiting for pod $name: $state" >&2 ;;
     esac
     previous=$state
     sleep 0.25
