@@ -74,9 +74,10 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
             let number = number(argument, 1..=u32::MAX, errors)?;
             some(&quote!(#number as usize))
         }
-        "connection" => match one_of(argument, ["stdio", "tcp"], errors)? {
+        "connection" => match one_of(argument, ["stdio", "tcp", "distribution"], errors)? {
             0 => quote!(#private::Connection::StandardIo),
-            _ => quote!(#private::Connection::Tcp(0)),
+            1 => quote!(#private::Connection::Tcp(0)),
+            _ => quote!(#private::Connection::Distribution),
         },
         "flavor" => match one_of(argument, ["current_thread", "multi_thread"], errors)? {
             0 => quote!(#private::Flavor::CurrentThread),

@@ -89,7 +89,7 @@ pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `exec = env!("CARGO_BIN_EXE_mydb")` | the program of these nodes | the test executable |
 /// | `versions("v1.1", "v1.2", "self")` | boots one node for each `release` of that program; more `nodes` take the releases in turn | `"self"` |
 /// | `everywhere` | runs the body in each of these nodes, with a `Rank`: see below | runs it once, in the test process |
-/// | `connection = "tcp"` | the control connection of these nodes: `"stdio"` or `"tcp"` | `"stdio"` |
+/// | `connection = "tcp"` | the control connection of these nodes: `"stdio"`, `"tcp"`, or `"distribution"` with the feature `erlang` | `"stdio"` |
 /// | `timetrap = "30s"` | the time limit of the test and of the `#[init_per_testcase]` before it: `"500ms"`, `"2m"`, `"1h"`, or `"off"` | that of its group, of `peer::main!`, or 60 s |
 /// | `flavor = "multi_thread"` | the tokio runtime: `"current_thread"` or `"multi_thread"` | `"current_thread"` |
 /// | `worker_threads = 2` | the threads of a `"multi_thread"` runtime | one per processor |

@@ -153,7 +153,7 @@ impl StartOptions {
     }
 
     /// Starts the program of [`exec`](Self::exec) as it was in another release: a tag, a branch or a commit of the git
-    /// repository of this package. Default: `"self"`, the program as it is. Mirrors the release of OTP's `?CT_PEER`.
+    /// repository of this package. `"self"` is the program as it is, and the default. Mirrors the release of OTP's `?CT_PEER`.
     ///
     /// For a node of Erlang, it is a release of OTP, such as `"27"`. The node runs the first `erl` in `PATH` that has this
     /// release. If there is none, the start fails with `is_not_available`.

@@ -7,10 +7,19 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Builder, Thread};
 
+/// The stack size of a thread that runs calls: as much as a main thread usually has.
+pub(crate) const CALL_STACK: usize = 8 << 20;
+
 /// Runs `run` on a thread named `name`. Boxes the function: std's code for a thread would be compiled for each type.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new().name(name.to_owned()).spawn(run).map(drop)
+}
+
+/// Does what [`spawn`] does, for a thread that runs calls.
+pub(crate) fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let run: Box<dyn FnOnce() + Send> = Box::new(run);
+    Builder::new().name(name.to_owned()).stack_size(CALL_STACK).spawn(run).map(drop)
 }
 
 /// Blocks the calling thread until `future` completes. Unlike tokio's function, this works on a thread of a runtime.

@@ -126,8 +126,8 @@ pub(crate) const LAST_WORDS: Duration = Duration::from_secs(2);
 /// from main's report that it is started or, if main has not waited for anything since, from its first wait.
 pub(crate) const PLAN_OF_MAIN: Duration = Duration::from_millis(500);
 /// From the start of a launcher such as `ssh` until a node can be started on its host. It may copy the executable, pull an
-/// image or wait in a queue.
-pub(crate) const HOST: Duration = Duration::from_secs(60);
+/// image or wait in a queue. Less than the default time limit of a test, so that the report has the words of the launcher.
+pub(crate) const HOST: Duration = Duration::from_secs(50);
 /// How old the directory of a relay is before another one may remove it, if its relay no longer runs. Somebody may still
 /// look for the cause of a failure there.
 pub(crate) const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
@@ -146,7 +146,7 @@ pub(crate) const HANDSHAKE: Duration = Duration::from_secs(7);
 pub(crate) const EPMD: Duration = Duration::from_secs(5);
 /// Erlang distribution: how long a connected node may be silent, within a quarter. OTP's `net_ticktime`.
 #[cfg(feature = "erlang")]
-pub(crate) const TICKTIME: Duration = Duration::from_secs(60);
+const TICKTIME: Duration = Duration::from_secs(60);
 /// The shortest `net_ticktime` that OTP takes.
 #[cfg(feature = "erlang")]
 pub(crate) const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
@@ -300,6 +300,12 @@ pub(crate) fn debugged() -> Option<&'static str> {
 /// The time between two heartbeats: [`HEARTBEAT`], unless a test sets another one.
 pub(crate) fn heartbeat() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { beat() }
+}
+
+/// The default `net_ticktime`: [`TICKTIME`], unless a debugger may hold a node.
+#[cfg(feature = "erlang")]
+pub(crate) fn ticktime() -> Duration {
+    if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
 }
 
 /// The time after which a side that does not wait for heartbeats itself sends one.

@@ -21,8 +21,8 @@ async fn ask_name(node: String) -> peer::Result<String> {
 }
 
 #[remote]
-fn count_and_halt(to: peer::Address<u32>) {
-    (0..1000).for_each(|number| to.send(number));
+fn send_and_halt(to: peer::Address<String>) {
+    (0..20).for_each(|_| to.send("x".repeat(100_000)));
     peer::node::halt(3)
 }
 
@@ -57,6 +57,9 @@ async fn nodes_of_rust_and_erlang_call_each_other() -> peer::Result {
     let beam = ct_peer!(options().erlang(Erlang::new())).await?;
     let call = (Atom::new(rust.node()), Atom::new("store"), Atom::new("echo"), ["tea"]);
     assert_eq!(beam.apply::<String, _>("erpc", "call", call).await?, "tea");
+    let ping =
+        format!("[rpc:call('{}', net_adm, ping, [N]) || N <- ['{}', none@localhost]]", rust.node(), other.node());
+    assert_eq!(beam.eval::<Vec<String>>(ping).await?, ["pong", "pang"]);
     for name in [other.node(), beam.apply("erlang", "node", ()).await?] {
         assert_eq!(rust.call(ask_name, (name.clone(),)).await?, name);
     }
@@ -64,15 +67,35 @@ async fn nodes_of_rust_and_erlang_call_each_other() -> peer::Result {
 }
 
 #[peer_test]
-async fn the_last_messages_arrive() -> peer::Result {
-    let numbers = mailbox::<u32>("numbers");
-    for _ in 0..10 {
-        let halted = ct_peer!(options()).await?.call(count_and_halt, (numbers.address(),)).await.unwrap_err();
-        assert_eq!(halted.down_reason(), Some(&Reason::Exited(3)));
-        for number in 0..1000 {
-            assert_eq!(numbers.recv().await?, number);
+async fn the_last_messages_arrive_while_the_origin_still_sends() -> peer::Result {
+    let texts = mailbox::<String>("texts");
+    for connection in [Connection::Distribution, Connection::Tcp(0)].repeat(20) {
+        let node = ct_peer!({ connection: connection }).await?;
+        node.cast(send_and_halt, (texts.address(),));
+        while node.call(echo, (vec![],)).timeout(Duration::ZERO).await.err().is_none_or(|error| error.is_timeout()) {}
+        assert_eq!(node.gone().await, Reason::Exited(3));
+        for _ in 0..20 {
+            texts.recv().await?;
         }
     }
+    Ok(())
+}
+
+/// More than tokio's default limit of blocking threads.
+const CALLS: usize = 600;
+
+#[remote(erlang = "store")]
+fn meet() {
+    static ALL: std::sync::Barrier = std::sync::Barrier::new(CALLS);
+    ALL.wait();
+}
+
+#[peer_test(nodes = 1, connection = "distribution", weight = 3)]
+async fn blocked_calls_hold_up_no_other(nodes: Nodes) -> peer::Result {
+    installed("erl", "erlang-base");
+    let beam = ct_peer!(options().erlang(Erlang::new())).await?;
+    let calls = format!("erpc:multicall(lists:duplicate({CALLS}, '{}'), store, meet, [])", nodes[0].node());
+    assert_eq!(beam.eval::<Vec<Result<(), Atom>>>(calls).timeout(DEADLINE).await?, vec![Ok(()); CALLS]);
     Ok(())
 }
 
@@ -80,11 +103,13 @@ async fn the_last_messages_arrive() -> peer::Result {
 async fn a_node_ends_with_its_connection() -> peer::Result {
     let node = ct_peer!(options()).await?;
     assert!(node.call(disconnect, ()).await.unwrap_err().is_noconnection());
-    node.gone().await;
+    // That would be the reason if the origin had to kill it.
+    assert_ne!(node.gone().await, Reason::ConnectionClosed);
     for shutdown in [Shutdown::Close, Shutdown::Halt, Shutdown::Graceful(DEADLINE)] {
         let node = ct_peer!(options().shutdown(shutdown)).await?;
         node.stop().await?;
-        assert_eq!(node.gone().await, Reason::Stopped);
+        // The origin would kill it after 5 s.
+        assert_eq!(tokio::time::timeout(Duration::from_secs(4), node.gone()).await?, Reason::Stopped);
     }
     Ok(())
 }

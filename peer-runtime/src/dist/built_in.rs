@@ -25,7 +25,7 @@ impl Functions for BuiltIn {
     fn run(&self, call: Invocation, done: Done) {
         let Some(cluster) = self.cluster.upgrade() else { return };
         // Others may have large arguments, and this may be the I/O thread.
-        if !["erlang", "net_kernel"].contains(&call.module.as_str()) {
+        if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
             return self.others.run(call, done);
         }
         let arguments = match Term::decode(&call.arguments) {
@@ -61,6 +61,12 @@ pub(super) fn about_nodes(
         ("net_kernel", "connect_node", [Term::Atom(node)]) => {
             let (cluster, node) = (Arc::clone(cluster), node.clone());
             return Some(Box::pin(async move { is(cluster.connect(&node).await.is_ok()) }));
+        }
+        ("net_adm", "ping", [Term::Atom(node)]) => {
+            let (cluster, node) = (Arc::clone(cluster), node.clone());
+            return Some(Box::pin(
+                async move { atom(if cluster.connect(&node).await.is_ok() { "pong" } else { "pang" }) },
+            ));
         }
         _ => return None,
     };

@@ -204,11 +204,11 @@ impl Cluster {
         true
     }
 
-    /// Reports a change. The caller holds the lock of the other nodes, so that each monitor sees every change once.
     pub(super) fn connection(&self, node: &Atom) -> Option<Arc<Connection>> {
         self.peers.lock().connection(node)
     }
 
+    /// Reports a change. The caller holds the lock of the other nodes, so that each monitor sees every change once.
     fn report(&self, event: &NodeEvent) {
         self.monitors.lock().retain(|monitor| monitor.send(event.clone()).is_ok());
     }

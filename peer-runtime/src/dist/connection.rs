@@ -126,8 +126,12 @@ impl Connection {
         ticktime: Duration,
         handle: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> String {
+        let mut read = std::pin::pin!(self.read(handle));
         let why = tokio::select! {
-            why = self.read(handle) => why,
+            why = &mut read => {
+                self.close();
+                return why;
+            }
             Err(error) = self.write() => error.to_string(),
             never = self.write_waiting() => match never {},
             () = self.tick(ticktime) => {
@@ -135,6 +139,8 @@ impl Connection {
             }
         };
         self.close();
+        // Processes receive what has arrived before they learn of the loss.
+        read.await;
         why
     }
 

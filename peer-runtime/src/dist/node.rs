@@ -28,7 +28,7 @@ use crate::io_thread;
 use crate::name;
 use crate::random;
 use crate::term::{self, Atom, Pid};
-use crate::timeouts::{ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME, TICKTIME};
+use crate::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
 
 /// Makes this process a node of an Erlang cluster: a hidden one, to which other nodes connect only on request. OTP's
 /// `net_kernel:start/2`.
@@ -55,7 +55,7 @@ pub fn node() -> NodeOptions {
         name: None,
         cookie: None,
         epmd_port: None,
-        ticktime: TICKTIME,
+        ticktime: timeouts::ticktime(),
         functions: functions::of_this_process(),
     }
 }

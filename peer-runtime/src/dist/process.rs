@@ -180,10 +180,15 @@ impl Process {
 
     pub(crate) async fn watch(&self, node: &Atom, item: Item) -> Result<Reference, Error> {
         self.cluster.reach(node).await?;
+        Ok(self.watch_connected(node, item))
+    }
+
+    /// Monitors without connecting. If the node is not connected, the `Down` follows the messages that have arrived.
+    pub(crate) fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
         let reference = self.cluster.table.lock().watch(&self.pid, node, item.clone());
         let control = Control::Monitor { from: self.pid.clone(), item, reference: reference.clone() };
         self.cluster.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
-        Ok(reference)
+        reference
     }
 
     /// Ends a monitor. A signal that has arrived already stays. OTP's `demonitor/1`.

@@ -58,7 +58,7 @@ pub(super) async fn read(stream: Arc<TcpStream>, consumer: Consumer) -> io::Resu
     let readers =
         Arc::new(Readers { stream, epoll, consumer: Mutex::new(Some((consumer, ended))), busy: Mutex::new(()) });
     for readers in [Arc::clone(&readers), readers] {
-        threads::spawn("peer-dist", move || readers.run())?;
+        threads::spawn_for_calls("peer-dist", move || readers.run())?;
     }
     why.await.map_err(io::Error::other)
 }

@@ -16,20 +16,16 @@ use crate::timeouts::Deadline;
 /// The most bytes in one message.
 const CHUNK: usize = 64 << 10;
 
-/// Sends what arrives on `socket` to a process, until the socket ends.
+/// Sends what arrives on `socket` to a process. At the end of the socket, closes this direction.
 pub(crate) async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()> {
     let (socket, mut buffer) = (Reader::new(socket.into())?, vec![0; CHUNK]);
     while let bytes @ 1.. = socket.read(&mut buffer).await? {
         send_binary(&buffer[..bytes], member, to).await;
-        // One that sends without pause must not keep the I/O thread busy.
+        // A node that sends without pause must not keep the I/O thread busy.
         tokio::task::yield_now().await;
     }
-    Ok(())
-}
-
-/// Ends the [`receive`] of a process.
-pub(crate) async fn close(member: &Member, to: &Pid) {
     send_binary(&[], member, to).await;
+    Ok(())
 }
 
 async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
@@ -38,14 +34,16 @@ async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
     member.send_and_flush(to, message).await;
 }
 
-/// Writes what `process` receives to `socket`, until the other side closes the tunnel, or the process that it monitors
-/// is down.
-pub(crate) async fn receive(socket: Blocking, process: &mut Process) -> io::Result<()> {
-    let socket = UnixStream::from_std(socket)?;
-    while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await
-        && let Ok(Token::Binary(bytes @ [_, ..])) = reader::Reader::new(&message).next()
-    {
-        write_all(&socket, bytes).await?;
+/// Writes what `process` receives to `socket`, until the other side closes this direction. Fails if the process that it
+/// monitors is down.
+pub(crate) async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
+    let socket = UnixStream::from_std(socket.try_clone()?)?;
+    while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await {
+        match reader::Reader::new(&message).next() {
+            Ok(Token::Binary([])) => return Ok(()),
+            Ok(Token::Binary(bytes)) => write_all(&socket, bytes).await?,
+            _ => break,
+        }
     }
-    Ok(())
+    Err(io::ErrorKind::ConnectionAborted.into())
 }

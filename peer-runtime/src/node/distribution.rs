@@ -24,9 +24,9 @@ struct Joined {
 }
 
 static JOINED: OnceLock<Joined> = OnceLock::new();
-/// Whether the last frame has left this process.
-static IS_SENT: Mutex<bool> = Mutex::new(false);
-static SENT: Condvar = Condvar::new();
+/// Whether this process exits, and the origin has not confirmed its last frame yet.
+static IS_CLOSING: Mutex<bool> = Mutex::new(false);
+static CLOSED: Condvar = Condvar::new();
 
 pub(super) fn node() -> Option<Arc<dist::Node>> {
     JOINED.get().map(|joined| Arc::clone(&joined.node))
@@ -41,19 +41,24 @@ pub(super) fn connect(options: dist::NodeOptions, origin: &[u8]) -> io::Result<(
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     let own = encoded::term(&Term::Pid(process.pid().clone()));
     // An error closes a socket, and that ends the node.
-    io_thread::spawn(async move { drop(tunnel::receive(received, &mut process).await) });
+    io_thread::spawn(async move {
+        let _ = tunnel::receive(&received, &mut process).await;
+        if std::mem::take(&mut *IS_CLOSING.lock()) {
+            CLOSED.notify_one();
+            // The socket stays open, so that the process ends with its own status.
+            std::future::pending().await
+        }
+    });
     io_thread::spawn(async move {
         member.send_and_flush(&origin, own).await;
         let _ = tunnel::send(sent, &member, &origin).await;
-        *IS_SENT.lock() = true;
-        SENT.notify_one();
     });
     let _ = JOINED.set(Joined { node, output: output.try_clone()?, os_pid: std::process::id() }); // A node connects once.
     sys::at_exit(finish);
     Ok((input, output))
 }
 
-/// Waits until the frames that the node has written have left this process.
+/// Waits until the origin has all frames that the node has written. It confirms that by the end of its process.
 extern "C" fn finish() {
     let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
     let deadline = Deadline::after(LAST_WORDS);
@@ -61,7 +66,8 @@ extern "C" fn finish() {
         // A later write would fail, and end the process with another status.
         node.out.finish(&[], deadline);
     }
+    *IS_CLOSING.lock() = true;
     if rustix::net::shutdown(&joined.output, rustix::net::Shutdown::Write).is_ok() {
-        SENT.wait_while_for(IS_SENT.lock(), deadline.left(), |is_sent| !*is_sent);
+        CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.left(), |is_closing| *is_closing);
     }
 }

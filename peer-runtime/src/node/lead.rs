@@ -31,7 +31,7 @@ pub(super) struct Lead {
     is_watched: AtomicBool,
     /// Each write wakes a follower.
     wake: OwnedFd,
-    /// Whether a follower is about to wake. It saves a burst of calls a write for each.
+    /// Whether a follower is about to wake. So a burst of calls needs only one write.
     is_waking: AtomicBool,
     /// How many threads wait for the lead.
     followers: Mutex<usize>,

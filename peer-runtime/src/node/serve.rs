@@ -24,9 +24,6 @@ use crate::threads;
 use crate::wire::frame::Item;
 use crate::wire::message::{self, Connect, ToOrigin, ToPeer};
 
-/// The stack size of a thread that runs calls: as much as a main thread usually has.
-const STACK: usize = 8 << 20;
-
 /// Serves a node without main: starts its threads, reports it as started, and never returns.
 pub(crate) fn serve_here(prepared: Prepared) -> ! {
     sys::ignore_sigpipe();
@@ -79,11 +76,7 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
             serve(node, lead);
         }
     };
-    let spawned = thread::Builder::new().name("peer-call".to_owned()).stack_size(STACK).spawn(run);
-    if spawned.is_err() {
-        lead.leave();
-    }
-    spawned.map(drop)
+    threads::spawn_for_calls("peer-call", run).inspect_err(|_| lead.leave())
 }
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.

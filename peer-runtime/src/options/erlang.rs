@@ -139,10 +139,13 @@ impl Erlang {
         if release.parse::<u8>().is_err() {
             return refuse("write a major release of OTP, such as \"27\"");
         }
-        if self.install.is_some() {
-            return refuse("`Erlang::install` selects a release, too: remove one of them");
+        let has_release = |root: &PathBuf| root.join("releases").join(release).is_dir();
+        match &self.install {
+            Some(root) if has_release(root) => return Ok(()),
+            Some(_) => return refuse("`Erlang::install` selects a release, too: remove one of them"),
+            None => {}
         }
-        let found = installations("erl").find(|root| root.join("releases").join(release).is_dir());
+        let found = installations("erl").find(has_release);
         self.install = Some(found.ok_or_else(|| {
             let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
             Error::new(ErrorKind::NotAvailable, "starting a peer", what)
@@ -216,8 +219,12 @@ impl Release {
     fn read(directory: &Path) -> Result<Self, String> {
         let releases = directory.join("releases");
         let path = releases.join("start_erl.data");
-        let found = std::fs::read_to_string(&path)
-            .map_err(|error| format!("it is not a release: cannot read `{}`: {error}", path.display()))?;
+        let found = std::fs::read_to_string(&path).map_err(|error| {
+            format!(
+                "it is not the directory of a release of `mix` or `rebar3`: cannot read `{}`: {error}",
+                path.display()
+            )
+        })?;
         let mut versions = found.split_whitespace();
         let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
             return Err(format!("`{}` does not name two versions", path.display()));

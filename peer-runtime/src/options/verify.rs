@@ -31,7 +31,11 @@ impl StartOptions {
             && !self.is_erlang()
             && let Some(release) = &self.release
         {
-            return refuse("release", format!("{release:?}"), "set `exec`, too: the name of the program");
+            return refuse(
+                "release",
+                format!("{release:?}"),
+                "set `exec`, too: the name of the program; for a release of OTP, set `erlang`",
+            );
         }
         #[cfg(feature = "erlang")]
         self.verify_erlang()?;
@@ -134,6 +138,9 @@ impl StartOptions {
                     if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() =>
                 {
                     refuse("connection", "Distribution", "it reaches only nodes on this machine")
+                }
+                Connection::Distribution if self.host.is_some() => {
+                    refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`")
                 }
                 _ => Ok(()),
             };

@@ -14,7 +14,8 @@ use crate::threads;
 use crate::wire::message::{Function, Refusal};
 
 /// The modules of these functions.
-const MODULES: [&str; 9] = ["application", "code", "cover", "erlang", "init", "io", "net_kernel", "os", "sys"];
+const MODULES: [&str; 10] =
+    ["application", "code", "cover", "erlang", "init", "io", "net_adm", "net_kernel", "os", "sys"];
 
 /// The environments of applications: application, name and value.
 static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());

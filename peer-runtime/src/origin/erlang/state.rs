@@ -39,7 +39,7 @@ impl ErlangNode {
         let connect =
             Connect::Distribution { origin, cookie: member.cookie().to_owned(), epmd_port: member.epmd_port() };
         // So `Peer::node` is its name in the cluster.
-        BootSpec { connect, host: spec.host.or_else(|| Some("localhost".to_owned())), ..spec }
+        BootSpec { connect, host: Some("localhost".to_owned()), ..spec }
     }
 
     /// Whether it has begun its crash dump.

@@ -6,6 +6,7 @@ use std::io;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::dist::Item;
 use crate::io_thread;
 use crate::link::packets::Packets;
 use crate::link::reader::Reader;
@@ -36,14 +37,18 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
             () = io_thread::is_set(&mut ending) => None,
         };
         let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else { return };
+        process.watch_connected(&node.node, Item::Pid(node.clone()));
+        let mut exited = ending.clone();
         // Each error ends the connection, and the control process reports that.
         let receive = async {
-            process.monitor(&node).await.map_err(io::Error::other)?;
-            tunnel::receive(received, &mut process).await
+            if tunnel::receive(&received, &mut process).await.is_ok() {
+                // The node waits for this before it exits.
+                drop(process);
+                io_thread::is_set(&mut exited).await;
+            }
         };
         let send = async {
             let _ = tunnel::send(sent, &member, &node).await;
-            tunnel::close(&member, &node).await;
             pending().await
         };
         let give_up = async {
@@ -51,7 +56,7 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
             Deadline::after(LAST_WORDS).passed().await;
         };
         tokio::select! {
-            _ = receive => {}
+            () = receive => {}
             () = send => {}
             () = give_up => {}
         }
