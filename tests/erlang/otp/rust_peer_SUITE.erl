@@ -405,7 +405,12 @@ full_buffers(Config) ->
     is_erlang() andalso throw({skip, "this case checks the threads of a Rust peer"}),
     Peer = {_, Control, _} = start(Config, #{}),
     Bytes = binary:copy(<<7>>, case ?config(connection, Config) of standard_io -> 500; _ -> 30000 end),
+    ok = sys:suspend(Control),
     Callers = [spawn_monitor(fun() -> Bytes = call(Peer, peer_node, echo, [Bytes]) end) || _ <- lists:seq(1, 1000)],
+    %% All calls are in the queue of the control process before the first reply.
+    Queued = fun Queued(Caller) -> lists:member(process_info(Caller, status), [{status, waiting}, undefined]) orelse Queued(Caller) end,
+    [Queued(Caller) || {Caller, _} <- Callers],
+    ok = sys:resume(Control),
     [receive {'DOWN', Monitor, process, _, Reason} -> normal = Reason end || {_, Monitor} <- Callers],
     ok = peer:stop(Control).
 
