@@ -45,11 +45,13 @@ async fn blocked(connection: Connection, shutdown: Shutdown) -> peer::Result<Pee
     let threads = std::thread::available_parallelism()?.get();
     for _ in 0..threads {
         peer.cast(block_the_runtime, (arrived.address(),));
+        // One at a time: a thread of tokio may take two tasks at once, and the second one would never start.
+        arrived.recv().await?;
     }
     for _ in 0..20 {
         peer.cast(wait_at_gate, (Some(arrived.address()),));
     }
-    for _ in 0..threads + 20 {
+    for _ in 0..20 {
         arrived.recv().await?;
     }
     Ok(peer)
