@@ -34,11 +34,11 @@ const MARKS: [Mark; 9] = [
     most("1 MiB on standard I/O: at most 0.7x of Erlang's", "rust_standard_io_1MiB", "erl_standard_io_1MiB", 0.7),
     most(
         "call of an Erlang peer on standard I/O: at most 1.1x of OTP's",
-        "peer_StandardIo",
-        "erl_standard_io_call",
+        "peer_to_erl_standard_io",
+        "otp_to_erl_standard_io",
         1.1,
     ),
-    most("call of an Erlang peer on TCP: at most 1.1x of OTP's", "peer_Tcp(0)", "erl_tcp_call", 1.1),
+    most("call of an Erlang peer on TCP: at most 1.1x of OTP's", "peer_to_erl_tcp", "otp_to_erl_tcp", 1.1),
 ];
 
 #[remote(erlang = "bench")]
@@ -75,7 +75,7 @@ async fn measure() -> Outcome {
         .program(installed::installed("escript", "erlang-base"))
         .args([script.as_ref(), std::env::current_exe()?.as_os_str()])
         .env([("ERL_EPMD_PORT", cluster.epmd_port().to_string())]);
-    let escript = peer::start(options).await?;
+    let escript = peer::start(options.clone()).await?;
     escript.gone().await;
     for line in escript.output() {
         let words: Vec<&str> = line.text().split(' ').collect();
@@ -86,16 +86,23 @@ async fn measure() -> Outcome {
             _ => println!("{}", line.text()),
         }
     }
-    for connection in [Connection::StandardIo, Connection::Tcp(0)] {
+    for (kind, connection) in [("standard_io", Connection::StandardIo), ("tcp", Connection::Tcp(0))] {
+        let otp = peer::start(options.clone().args([script, "turns", kind]).input(Input::Fed)).await?;
         let node = ct_peer!({ erlang: Erlang::new(), connection: connection }).await?;
-        let mut times = Vec::new();
-        for _ in 0..5500 {
-            let begin = Instant::now();
-            let _: i64 = node.apply("erlang", "abs", (1,)).await?;
-            times.push(begin.elapsed().as_secs_f64() * 1e6);
+        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        for _ in 0..30 {
+            otp.input("\n")?;
+            theirs.push(otp.next_line().await?.text().parse()?);
+            for _ in 0..250 {
+                let begin = Instant::now();
+                let _: i64 = node.apply("erlang", "abs", (1,)).await?;
+                ours.push(begin.elapsed().as_secs_f64() * 1e6);
+            }
         }
-        table.median(format!("peer_{connection:?}"), &times[500..], 1.0, "µs", None);
+        table.median(format!("otp_to_erl_{kind}"), &theirs, 1.0, "µs", None);
+        table.median(format!("peer_to_erl_{kind}"), &ours, 1.0, "µs", None);
         node.stop().await?;
+        otp.kill().await?;
     }
     marks::print(&table, &MARKS);
     Ok(())

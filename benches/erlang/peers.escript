@@ -2,11 +2,21 @@
 %% Measures the peers of OTP's own `peer` module: `peers.escript NODE`. Each line is a name, a figure and its unit.
 %% `erl_...` are Erlang nodes, and `rust_...` are nodes of the executable NODE.
 
+%% `peers.escript turns CONNECTION` times calls to `erl` for each line of input, and prints their median in microseconds.
+main(["turns", Kind]) ->
+    {Peer, _} = start(#{connection => case Kind of "tcp" -> {{127, 0, 0, 1}, 0}; "standard_io" -> standard_io end}),
+    turns(Peer);
 main([Node]) ->
     ok = io:setopts([{encoding, unicode}]),
     {ok, _} = net_kernel:start(['bench-origin@localhost', shortnames]),
     [measure([{"erl_" ++ Kind, Options, erlang}, {"rust_" ++ Kind, Options#{exec => {Node, []}}, rust}])
      || {Kind, Options} <- [{"standard_io", #{connection => standard_io}}, {"tcp", #{connection => {{127, 0, 0, 1}, 0}}}, {"dist", #{}}]].
+
+turns(Peer) ->
+    "\n" = io:get_line(""),
+    Times = [element(1, timer:tc(peer, call, [Peer, erlang, abs, [1]])) || _ <- lists:seq(1, 250)],
+    io:format("~w~n", [median(Times)]),
+    turns(Peer).
 
 %% All in turns, since the machine is not always as fast, and the scheduler moves processes between CPUs.
 measure(Kinds) ->

@@ -140,6 +140,11 @@ impl FrameReader {
             if let Err(reason) = self.handle_all() {
                 break Some(reason);
             }
+            // After the callers are woken: it sends a packet.
+            #[cfg(feature = "erlang")]
+            if self.stream.is_delayed() {
+                self.reader.acknowledge();
+            }
             // A peer that sends without pause must not keep the I/O thread busy.
             if is_full {
                 tokio::task::yield_now().await;
@@ -150,10 +155,6 @@ impl FrameReader {
                 () = io_thread::is_set(&mut ending) => break self.drain().err(),
                 read = self.reader.read(self.stream.spare()) => match read {
                     Ok(bytes) if bytes > 0 => {
-                        #[cfg(feature = "erlang")]
-                        if self.stream.is_delayed() {
-                            self.reader.acknowledge();
-                        }
                         is_full = bytes == room;
                         self.stream.filled(bytes);
                     }
