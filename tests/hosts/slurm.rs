@@ -29,9 +29,7 @@ impl Slurm {
         let at = |name: &str| folder.join(name).display().to_string();
         fs::write(at("key"), [7; 1024])?;
         fs::set_permissions(at("key"), Permissions::from_mode(0o400))?;
-        for name in ["state", "spool"] {
-            fs::create_dir(at(name))?;
-        }
+        fs::create_dir(at("state"))?;
         // The paths of sockets are short.
         let socket = std::env::temp_dir().join(peer::random_name("munge")).display().to_string();
         let socket = socket.replace("tests", "t");
@@ -40,17 +38,20 @@ impl Slurm {
             at("slurm.conf"),
             format!(
                 "ClusterName=tests\nSlurmctldHost={host}(127.0.0.1)\nSlurmUser=root\nAuthType=auth/munge\n\
-                 AuthInfo=socket={socket}\nSlurmctldPort={}\nSlurmdPort={}\nStateSaveLocation={}\nSlurmdSpoolDir={}\n\
+                 AuthInfo=socket={socket}\nSlurmctldPort={}\nStateSaveLocation={}\nSlurmdSpoolDir={}\n\
                  SlurmctldPidFile={}\nSlurmdPidFile={}\nProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\n\
                  SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\nSlurmdParameters=config_overrides\n\
-                 NodeName={host} NodeAddr=127.0.0.1 CPUs=64 CoresPerSocket=64 State=UNKNOWN\n\
+                 NodeName=DEFAULT CPUs=64 CoresPerSocket=64 State=UNKNOWN\n\
+                 NodeName=a NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
+                 NodeName=b NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
                  PartitionName=all Nodes=ALL Default=YES State=UP\n",
                 peer::free_port()?,
-                peer::free_port()?,
                 at("state"),
-                at("spool"),
+                at("%n"),
                 at("slurmctld.pid"),
-                at("slurmd.pid"),
+                at("%n.pid"),
+                peer::free_port()?,
+                peer::free_port()?,
             ),
         )?;
         let munge = [
@@ -66,14 +67,33 @@ impl Slurm {
         let env = || [("SLURM_CONF", configuration.as_os_str())];
         ct_peer!({ program: slurmctld, args: ["-D"], env: env(), ready: Ready::Line("Running as primary controller") })
             .await?;
-        ct_peer!({ program: slurmd, args: ["-D"], env: env(), ready: Ready::Probe(("sh", ["-c", "sinfo | grep idle"])) })
-            .await?;
+        for machine in ["a", "b"] {
+            let ready = Ready::Probe(("sh", ["-c", "sinfo --nodes=$0 | grep idle", machine]));
+            ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env(), ready: ready }).await?;
+        }
         Ok(Self { configuration })
     }
 
     pub(crate) fn configuration(&self) -> &Path {
         &self.configuration
     }
+}
+
+#[remote]
+fn machine() -> String {
+    variable("SLURMD_NODENAME")
+}
+
+#[peer_test(nodes = 4)]
+#[ignore = "run by `nodes_share_an_allocation`"]
+async fn driven(nodes: Nodes) -> peer::Result {
+    let mut machines = Vec::new();
+    for node in &nodes {
+        machines.push(node.call(machine, ()).await?);
+    }
+    machines.sort();
+    assert_eq!(machines, ["a", "a", "b", "b"]);
+    Ok(())
 }
 
 #[peer_group]
@@ -111,8 +131,8 @@ mod in_slurm {
     #[peer_test]
     async fn nodes_share_an_allocation(slurm: &Slurm) -> peer::Result {
         let mut command = command("salloc");
-        command.args(["--ntasks=1", "--quiet"]).arg(std::env::current_exe()?);
-        command.args(["--exact", "unchanged::calls::reach_all"]);
+        command.args(["--nodes=2", "--quiet"]).arg(std::env::current_exe()?);
+        command.args(["--ignored", "--exact", "slurm::driven"]);
         run(command.env("SLURM_CONF", slurm.configuration()).env("PEER_PLACEMENT", "srun")).passed();
         Ok(())
     }

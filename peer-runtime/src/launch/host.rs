@@ -58,7 +58,8 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         Launcher::Srun => {
             // Without `--unbuffered`, it passes on whole lines only.
             // In an allocation, the first step would take all processors without `--overlap`.
-            add(&["--unbuffered", "--ntasks=1", "--overlap", "--job-name", &name, "sh", "-c", &script(executable)]);
+            add(&["--unbuffered", "--nodes=1", "--ntasks=1", "--overlap", "--job-name", &name]);
+            add(&["sh", "-c", &script(executable)]);
             undo = vec!["sh".into(), "-c".into(), CANCEL.into(), name.into()];
         }
         Launcher::Kubectl(pod) => {
@@ -147,7 +148,7 @@ mod tests {
             (
                 Host::srun(["--partition=test"]),
                 "srun",
-                "--partition=test|--unbuffered|--ntasks=1|--overlap|--job-name|NAME|sh|-c|SCRIPT",
+                "--partition=test|--unbuffered|--nodes=1|--ntasks=1|--overlap|--job-name|NAME|sh|-c|SCRIPT",
             ),
             (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl", "exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
             (Host::command(("lxc", ["exec", "db1", "--"])), "lxc", "exec|db1|--|sh|-c|SCRIPT"),

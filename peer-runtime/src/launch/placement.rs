@@ -11,9 +11,26 @@ use crate::random;
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
 
 static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| match std::env::var(PLACEMENT) {
-    Ok(list) if !list.is_empty() => hosts(&list).map_err(|error| error.to_string()),
+    Ok(list) if !list.is_empty() => hosts(&list).map(spread).map_err(|error| error.to_string()),
     _ => Ok(Vec::new()),
 });
+
+/// Replaces `srun` with one host for each machine of the allocation. Slurm would run most job steps on the first one.
+fn spread(hosts: Vec<Host>) -> Vec<Host> {
+    let machines = std::env::var("SLURM_JOB_NUM_NODES").ok().and_then(|number| number.parse::<u16>().ok());
+    let mut all = Vec::new();
+    for host in hosts {
+        match (&host.launcher, machines) {
+            (Launcher::Srun, Some(machines @ 2..)) => {
+                for machine in 0..machines {
+                    all.push(Host::srun([format!("--relative={machine}")]));
+                }
+            }
+            _ => all.push(host),
+        }
+    }
+    all
+}
 
 /// Why the variable is invalid, if it is.
 pub(crate) fn fault() -> Option<&'static str> {
