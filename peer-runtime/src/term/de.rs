@@ -124,7 +124,6 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
 
     as_another!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 => deserialize_u128);
     as_another!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 => deserialize_u128);
-    as_another!(deserialize_f32 => deserialize_f64);
     as_another!(deserialize_string => deserialize_str);
     as_another!(deserialize_byte_buf => deserialize_bytes);
 
@@ -163,6 +162,15 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
         let token = self.next()?;
         self.integer(&token, visitor)
+    }
+
+    /// Serde would turn a float that is too large into infinity.
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if matches!(self.next()?, Token::Float(number) if (number as f32).is_infinite()) {
+            return self.wrong("a float in the range of `f32`");
+        }
+        self.back();
+        self.deserialize_f64(visitor)
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
