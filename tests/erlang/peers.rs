@@ -21,6 +21,10 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
     let complete = output.iter().find(|line| line.contains("TEST COMPLETE"));
     let passed = complete.is_some_and(|line| line.contains(" 0 failed"));
     assert!(passed && reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
+    // A case may need an option that an old release lacks. Any other skip must not pass unseen.
+    if let Some(skipped) = output.iter().find(|line| line.starts_with("skipped ") && !line.contains("has no option")) {
+        peer::skip(format!("the suite {skipped}"));
+    }
     Ok(())
 }
 

@@ -350,11 +350,19 @@ stop_blocked(Config, Shutdown, Block, Expected, Most) ->
 
 %% ---- Another machine ----
 
+%% The client starts a server for this one connection, so the case needs no port and no keys of the user.
 over_ssh(Config) ->
-    Ssh = os:find_executable("ssh"),
-    Ssh =/= false andalso os:cmd("timeout 10 ssh -o BatchMode=yes localhost echo yes") =:= "yes\n"
-        orelse throw({skip, "ssh cannot log in at localhost"}),
-    named_localhost(Config, {Ssh, ["-o", "BatchMode=yes", "localhost" | command()]}).
+    filelib:is_file("/usr/sbin/sshd") orelse throw({skip, "openssh-server is not installed"}),
+    Key = filename:join(?config(priv_dir, Config), "key"),
+    "" = os:cmd("ssh-keygen -q -t ed25519 -N '' -f " ++ Key),
+    %% Only root needs this directory, and only root can create it.
+    _ = file:make_dir("/run/sshd"),
+    Server = "/usr/sbin/sshd -i -f /dev/null -o StrictModes=no -h " ++ Key ++ " -o AuthorizedKeysFile=" ++ Key ++ ".pub",
+    Options = ["BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "ProxyCommand=" ++ Server],
+    Client = ["-F", "/dev/null", "-i", Key | ["-o" ++ Option || Option <- Options]],
+    %% The home of the run keeps the cookie out of that of the user.
+    Command = ["localhost", "env", "PEER_OTP=1", "HOME=" ++ os:getenv("HOME") | command()],
+    named_localhost(Config, {os:find_executable("ssh"), Client ++ Command}).
 
 %% What ssh does to a command: other directory, other environment, arguments joined by spaces.
 like_ssh(Config) ->
@@ -418,7 +426,7 @@ full_buffers(Config) ->
 long_calls(Config) ->
     Peer = {_, Control, _} = start(Config, #{}),
     [begin
-         spawn(fun() -> catch call(Peer, peer_node, hang, []) end),
+         spawn(fun() -> try call(Peer, peer_node, hang, []) catch _:_ -> stopped end end),
          [N = call(Peer, peer_node, echo, [N]) || N <- lists:seq(1, 20)]
      end || _ <- lists:seq(1, 5)],
     ok = peer:stop(Control).
