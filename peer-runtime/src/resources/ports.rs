@@ -104,7 +104,10 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
-    socket.bind(&address.into())
+    socket.bind(&address.into())?;
+    // A process that another thread spawns keeps this socket until its `exec`. With this option, the socket does not
+    // block a server that also sets it, as the TCP listeners of std and tokio do.
+    socket.set_reuse_address(true)
 }
 
 /// All ports that may be leased. If possible, they are outside the range of outgoing connections, which could take the
