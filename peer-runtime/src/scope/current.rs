@@ -249,6 +249,9 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 /// A process that does not use this crate may take the port. A server that can listen on port 0 and report its port
 /// needs no lease.
 ///
+/// If another thread spawns a process during this call, the port can stay bound until that process runs its program.
+/// This affects only servers without `SO_REUSEADDR`, such as most UDP servers.
+///
 /// # Errors
 /// All ports are in use, or the process has no free descriptor; `is_noscope` as for [`priv_dir`].
 ///

@@ -171,7 +171,7 @@ async fn a_node_has_its_own_leases_which_end_with_it(nodes: Nodes) -> peer::Resu
 
 #[peer_test]
 async fn a_port_is_free_while_other_threads_spawn_processes() -> peer::Result {
-    let spawn = || (0..100).for_each(|_| drop(std::process::Command::new("true").status()));
+    let spawn = || (0..100).for_each(|_| assert!(std::process::Command::new("true").status().unwrap().success()));
     let spawners = [thread::spawn(spawn), thread::spawn(spawn)];
     let listened = (0..200).try_for_each(|_| -> peer::Result {
         TcpListener::bind((Ipv4Addr::LOCALHOST, peer::free_port()?))?;
