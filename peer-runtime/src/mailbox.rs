@@ -7,6 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
@@ -15,7 +18,6 @@ use crate::codec::Encoding;
 use crate::error::{Error, ErrorKind};
 use crate::io_thread;
 use crate::mutex::Mutex;
-use crate::random;
 use crate::timeouts::{CALL, Deadline};
 
 mod address;
@@ -59,7 +61,7 @@ fn owned_name(name: &str) -> String {
 /// The number of this process in the addresses of its mailboxes.
 pub(crate) fn home() -> u128 {
     static HOME: OnceLock<u128> = OnceLock::new();
-    *HOME.get_or_init(|| u128::from_ne_bytes(random::bytes()))
+    *HOME.get_or_init(|| UnwrapErr(SysRng).random::<u128>())
 }
 
 /// The mailboxes of one scope or node, by name.

@@ -2,7 +2,6 @@
 
 use std::sync::OnceLock;
 
-use crate::sort;
 use crate::wire::message::{Function, Refusal};
 
 mod remote;
@@ -88,7 +87,7 @@ fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     SORTED.get_or_init(|| {
         let all = REMOTE_FUNCTIONS.iter().chain(OWN.get().copied().unwrap_or_default());
         let mut all: Vec<_> = all.map(|function| (function, (function.type_name)())).collect();
-        sort::by_key(&mut all, |(function, type_name)| (*type_name, function.module, function.name, function.place));
+        all.sort_by_key(|(function, type_name)| (*type_name, function.module, function.name, function.place));
         all
     })
 }

@@ -12,9 +12,10 @@ mod addresses;
 mod build;
 mod clone;
 mod crash;
-mod files;
 #[cfg(feature = "erlang")]
 mod last_words;
+#[cfg(feature = "stacks")]
+mod map;
 #[cfg(feature = "stacks")]
 mod own_stack;
 #[cfg(feature = "stacks")]
@@ -29,13 +30,10 @@ pub(crate) use clone::{SpawnPlan, spawn};
 #[cfg(feature = "erlang")]
 pub(crate) use crash::catch_crashes;
 pub(crate) use crash::{announce_crashes, crash_is_seen, expect_exit, report_stack_overflow, watch_this_thread};
-#[cfg(feature = "stacks")]
-pub(crate) use files::map_file;
-pub(crate) use files::{is_writable, name_thread, try_lock};
-#[cfg(feature = "test")]
-pub(crate) use files::{make_fifo, unlock};
 #[cfg(feature = "erlang")]
 pub(crate) use last_words::save_last_words;
+#[cfg(feature = "stacks")]
+pub(crate) use map::map_file;
 #[cfg(feature = "stacks")]
 pub(crate) use own_stack::{copy_own_stack, copy_stack, thread_id};
 #[cfg(feature = "stacks")]

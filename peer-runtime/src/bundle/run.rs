@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime};
 use super::page;
 use crate::process;
 use crate::secure_dir;
-use crate::sort;
 use crate::timeouts::BUNDLES_KEPT;
 use crate::tree::Seen;
 
@@ -55,7 +54,7 @@ fn remove_old(parent: &Path) -> io::Result<()> {
     for entry in fs::read_dir(parent)? {
         runs.extend(entry?.file_name().to_str().and_then(|name| Some((time_of(name)?, name.to_owned()))));
     }
-    sort::by_key(&mut runs, Clone::clone);
+    runs.sort();
     for (started, old) in runs.iter().rev().skip(KEPT - 1) {
         // A long run may still be adding bundles.
         let changed = fs::metadata(parent.join(old).join(page::FILE)).and_then(|list| list.modified());

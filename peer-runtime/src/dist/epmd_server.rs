@@ -5,6 +5,9 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -12,7 +15,6 @@ use super::epmd::{FIND, FOUND, LIST, REGISTER, REGISTERED, REGISTERED_SHORT, VER
 use super::socket;
 use crate::io_thread;
 use crate::mutex::Mutex;
-use crate::random;
 use crate::timeouts::{ACCEPT_AGAIN, Deadline, EPMD};
 
 /// An EPMD on a free port of the loopback interface. It ends when this is dropped.
@@ -101,7 +103,7 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
 async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
     let Some((name, entry)) = entry(registration) else { return Ok(()) };
     // 0 to 3 mean nodes of releases before OTP 23.
-    let creation = u32::from_be_bytes(random::bytes()) | 4;
+    let creation = UnwrapErr(SysRng).random::<u32>() | 4;
     let is_long = entry.rest.get(2..4).is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
     let is_free = {
         let mut names = names.lock();

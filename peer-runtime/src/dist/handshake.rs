@@ -2,8 +2,10 @@
 //! "Distribution Protocol", version 6.
 
 use md5::{Digest, Md5};
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 
-use crate::random;
 use crate::term::Atom;
 
 /// What the releases since OTP 25 require, as single flags.
@@ -113,7 +115,7 @@ impl Introduction {
 
 /// A number that the other side must answer.
 pub(crate) fn challenge() -> u32 {
-    u32::from_be_bytes(random::bytes())
+    UnwrapErr(SysRng).random::<u32>()
 }
 
 /// The proof that a node knows the cookie.

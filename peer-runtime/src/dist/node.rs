@@ -5,6 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
@@ -26,7 +29,6 @@ use super::user;
 use crate::error::{Error, ErrorKind};
 use crate::io_thread;
 use crate::name;
-use crate::random;
 use crate::term::{self, Atom, Pid};
 use crate::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
 
@@ -131,7 +133,7 @@ impl NodeOptions {
         if let Some(fault) = name::fault(name).or_else(|| name::fault(host)) {
             return Err(invalid("name", &full, fault));
         }
-        let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", u128::from_be_bytes(random::bytes())));
+        let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
         if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("cookie", "..", "a cookie has 1 to 255 characters of ASCII, and no space"));
         }

@@ -2,6 +2,10 @@
 
 use std::process::ExitCode;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
 use self::args::Arguments;
 use super::declare;
 use super::event::{Note, events};
@@ -14,7 +18,6 @@ use super::settings::{self, Settings};
 use crate::failure;
 use crate::launch;
 use crate::panic::{self, PanicOutput};
-use crate::random;
 use crate::scope;
 use crate::slots;
 
@@ -77,7 +80,7 @@ fn passes() -> Result<bool, (Vec<String>, u8)> {
         keeps_output: false,
         ignored: arguments.has("--ignored") || arguments.has("--include-ignored"),
         shuffle: arguments.has("--shuffle") || arguments.has("--shuffle-seed"),
-        seed: seed.unwrap_or_else(|| u64::from_ne_bytes(random::bytes())),
+        seed: seed.unwrap_or_else(|| UnwrapErr(SysRng).random::<u64>()),
         seeded: seed.is_some(),
         factor: factor.unwrap_or(1),
         filtered: all - tests.len(),

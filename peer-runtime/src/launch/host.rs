@@ -3,10 +3,13 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
 use crate::loader::{LIBRARY_PATH, PORTABLE};
 use crate::options::{Host, Launcher};
 use crate::process::{Output, SpawnRequest};
-use crate::random;
 use crate::wire::relay::{PROBE, RELAY};
 
 /// What the relay's host prints if it needs a file, before it reads that from standard input.
@@ -32,7 +35,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     let (mut program, mut args) = (host.program(), host.args.clone());
     let mut undo: Vec<OsString> = Vec::new();
     // No other host has this name. It is also that in the network.
-    let name = format!("peer-{:08x}", u32::from_ne_bytes(random::bytes()));
+    let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
     let mut add = |more: &[&str]| args.extend(more.iter().map(OsString::from));
     match &host.launcher {
         // `place` has removed it from the options.

@@ -3,9 +3,12 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
 use crate::error::Error;
 use crate::options::{Host, Launcher, StartOptions, hosts};
-use crate::random;
 
 /// The variable with the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
@@ -66,7 +69,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
     if moves && !hosts.is_empty() {
         // Under nextest, each test is a process. They must not all begin with the same host.
-        static FIRST: LazyLock<usize> = LazyLock::new(|| u16::from_ne_bytes(random::bytes()).into());
+        static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
         options.on = Some(hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()].clone());
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));

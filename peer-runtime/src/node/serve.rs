@@ -29,8 +29,8 @@ pub(crate) fn serve_here(prepared: Prepared) -> ! {
     sys::ignore_sigpipe();
     sys::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
-        // `ps` shows this name instead of "exe". The kernel truncates it.
-        sys::name_thread(&name);
+        // `ps` shows this name instead of "exe". The kernel truncates it, and cannot refuse it.
+        let _ = rustix::thread::set_name(&name);
     }
     serve_beside(prepared).started();
     loop {

@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
 use super::control::{self, BootWaiter};
@@ -28,7 +31,6 @@ use crate::link::tcp::Listener;
 use crate::name::{self, Reservation};
 use crate::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::process::{self, SpawnRequest};
-use crate::random;
 use crate::reason::Reason;
 use crate::sys;
 use crate::wire::message::{BootSpec, Connect, ToPeer};
@@ -305,7 +307,7 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         host: options.host.clone(),
         longnames: options.longnames == Some(true),
         origin: name::own(),
-        token: random::bytes(),
+        token: UnwrapErr(SysRng).random(),
         connect,
         build: sys::build_id(),
         // `verify` has checked that it fits.

@@ -11,7 +11,6 @@ use super::pending_calls::CallInFlight;
 use super::shared::PeerShared;
 use crate::options::StartOptions;
 use crate::reason::Reason;
-use crate::sort;
 use crate::state::PeerState;
 use crate::timeouts::{self, Deadline};
 
@@ -125,7 +124,7 @@ impl Snapshot {
             took: *time,
         }));
         all.retain(|activity| activity.since + activity.took >= since);
-        sort::by_key(&mut all, |activity| activity.since);
+        all.sort_by_key(|activity| activity.since);
         all
     }
 

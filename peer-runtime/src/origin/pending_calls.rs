@@ -10,7 +10,6 @@ use tokio::sync::{Notify, oneshot};
 use crate::mutex::Mutex;
 use crate::panic::RemotePanic;
 use crate::reason::Reason;
-use crate::sort;
 use crate::timeouts::{self, BETWEEN_CALLS, Deadline};
 use crate::wire::message::Refusal;
 
@@ -90,7 +89,7 @@ impl PendingCalls {
         };
         let is_call = |call: &&PendingCall| &*call.function != QUESTION;
         let mut calls: Vec<_> = self.table.lock().pending.values().filter(is_call).map(in_flight).collect();
-        sort::by_key(&mut calls, |call| (!call.has_caller, std::cmp::Reverse(call.time)));
+        calls.sort_by_key(|call| (!call.has_caller, std::cmp::Reverse(call.time)));
         calls
     }
 

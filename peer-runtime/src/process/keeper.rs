@@ -7,6 +7,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use tokio::sync::{oneshot, watch};
 
@@ -17,7 +20,6 @@ use crate::io_thread;
 use crate::loader;
 use crate::mutex::Mutex;
 use crate::name;
-use crate::random;
 use crate::reason::Reason;
 use crate::threads;
 use crate::tree::{Roots, Search, SubtreeKill};
@@ -151,7 +153,7 @@ impl Keeper {
         let limit = rustix::process::getrlimit(rustix::process::Resource::Locks).maximum;
         let entries = self.entries.lock();
         loop {
-            let tag = process_tag::make(u64::from_ne_bytes(random::bytes()), limit);
+            let tag = process_tag::make(UnwrapErr(SysRng).random::<u64>(), limit);
             if entries.as_ref().is_none_or(|entries| !entries.contains_key(&tag)) {
                 return tag;
             }

@@ -8,12 +8,14 @@ use std::os::unix::net::UnixListener;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use socket2::{Domain, Socket, Type};
 
 use crate::error::{Error, ErrorKind};
 use crate::mutex::Mutex;
 use crate::name;
-use crate::random;
 
 const FREE_PORT: &str = "free_port";
 /// The lowest port to prefer: well-known services use lower ones.
@@ -58,7 +60,7 @@ impl Ports {
 /// The process starts at a random port and goes through all of them, so that a retried test gets other ports.
 fn lease() -> Result<(u16, UnixListener), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
-    let turn = TURN.get_or_init(|| AtomicUsize::new(u16::from_ne_bytes(random::bytes()).into()));
+    let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
     let ports = ports();
     for _ in 0..ports.len() {
         let port = ports[turn.fetch_add(1, Ordering::Relaxed) % ports.len()];

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rustix::fs::Access;
+
 use crate::cargo;
 use crate::name;
-use crate::sys;
 
 /// The longest part of a name that identifies the owner, in bytes. The path of a Unix socket has at most 107.
 const LONGEST: usize = 64;
@@ -53,7 +54,7 @@ pub(crate) fn base() -> &'static Path {
 /// Returns the directory if it is writable. Makes it if it is missing, as cargo does.
 fn writable(folder: PathBuf) -> Option<PathBuf> {
     let _ = fs::create_dir(&folder);
-    sys::is_writable(&folder).then_some(folder)
+    rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).is_ok().then_some(folder)
 }
 
 #[cfg(test)]

@@ -28,7 +28,6 @@ use crate::origin::{self, How, Peer, Snapshot, Start};
 use crate::panic::Record;
 use crate::reason::Reason;
 use crate::resources::Resources;
-use crate::sort;
 use crate::state::PeerState;
 use crate::timeouts::{Deadline, SCOPE_END, UNLIMITED};
 
@@ -263,7 +262,7 @@ impl Scope {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.panics.take(last));
         // Stable: lines of the same time stay in their order.
-        sort::by_key(&mut lines, |line| line.at);
+        lines.sort_by_key(|line| line.at);
         lines
     }
 

@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use super::printed_panics::PrintedPanic;
 use crate::mutex::Mutex;
-use crate::sort;
 use crate::unexpected_exit::UnexpectedExit;
 
 /// How many received panics are kept.
@@ -80,7 +79,7 @@ impl Incidents {
     pub(crate) fn unnoticed_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
         let mut exits = self.unknown_exits();
         exits.retain(|exit| exit.is_crash() && !exit.has_policy);
-        sort::by_key(&mut exits, |exit| exit.at);
+        exits.sort_by_key(|exit| exit.at);
         exits
     }
 }

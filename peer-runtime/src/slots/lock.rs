@@ -10,17 +10,17 @@
 
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::fs::{CWD, FlockOperation, Mode, flock, mkfifoat};
 use rustix::io::Errno;
 
 use crate::name;
-use crate::sys;
 use crate::timeouts::TRY_AGAIN;
 
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(super) struct Lock(File);
 impl Lock {
     pub(super) fn try_take(path: &Path) -> io::Result<Option<Self>> {
         let fifo = open(path, File::options().read(true).write(true))?;
-        match sys::try_lock(fifo.as_fd()) {
+        match flock(&fifo, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
             Ok(()) => Ok(Some(Self(fifo))),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(failed("lock", path, &error)),
@@ -47,7 +47,7 @@ impl AsFd for Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         // Closing alone does not unlock while a child between its fork and its exec has a copy of the descriptor.
-        let _ = sys::unlock(self.0.as_fd());
+        let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }
 
@@ -132,11 +132,13 @@ fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     let fifo = loop {
         match options.open(path) {
             Ok(fifo) => break fifo,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => match sys::make_fifo(path) {
-                Ok(()) => {}
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                Err(error) => return Err(failed("make", path, &error)),
-            },
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                match mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR).map_err(io::Error::from) {
+                    Ok(()) => {}
+                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                    Err(error) => return Err(failed("make", path, &error)),
+                }
+            }
             Err(error) => return Err(failed("open", path, &error)),
         }
     };

@@ -6,6 +6,10 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
 const NT_GNU_BUILD_ID: u32 = 3;
 
 /// The linker's build id of this executable or, without one, a hash of the file itself.
@@ -14,7 +18,7 @@ pub(crate) fn build_id() -> u128 {
     *ID.get_or_init(|| match note().or_else(|| std::fs::read("/proc/self/exe").ok()) {
         Some(bytes) => hash(&bytes),
         // A random id equals that of no other build, so all functions are called by name.
-        None => u128::from_ne_bytes(crate::random::bytes()),
+        None => UnwrapErr(SysRng).random::<u128>(),
     })
 }
 

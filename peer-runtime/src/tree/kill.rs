@@ -9,7 +9,6 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{PidfdFlags, Signal};
 
 use super::{Found, Seen, command, pid};
-use crate::sort;
 use crate::timeouts::{Deadline, KILLED, LOOK_AGAIN, OBEY};
 use crate::wire::keeper::{KEEPER, LeakedProcess};
 
@@ -133,7 +132,7 @@ impl SubtreeKill {
         let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
         let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
-        sort::by_key(&mut all, |(started, leaked)| (*started, leaked.pid));
+        all.sort_by_key(|(started, leaked)| (*started, leaked.pid));
         all.into_iter().map(|(_, leaked)| leaked).collect()
     }
 }

@@ -11,7 +11,6 @@ use super::runtime::{Flavor, RuntimeSpec};
 use crate::options::{Connection, StartOptions};
 use crate::origin::Peer;
 use crate::registry::SourceLocation;
-use crate::sort;
 
 /// Every `#[peer_test]` of this executable.
 #[cfg(not(test))]
@@ -162,7 +161,7 @@ impl Test {
 /// The tests in the order of the sources.
 pub(crate) fn tests() -> Vec<&'static Test> {
     let mut tests: Vec<_> = TESTS.iter().collect();
-    sort::by_key(&mut tests, |test| (test.place, test.module, test.name));
+    tests.sort_by_key(|test| (test.place, test.module, test.name));
     tests
 }
 

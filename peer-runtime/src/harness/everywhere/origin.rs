@@ -9,7 +9,6 @@ use crate::io_thread::{self, Pending};
 use crate::mailbox::Mailbox;
 use crate::origin::{Peer, attach};
 use crate::scope::{self, Scope};
-use crate::sort;
 use crate::timeouts::{Deadline, FIRST_CAUSE, NAMES, UNLIMITED};
 
 /// A name that no test uses by accident.
@@ -147,7 +146,7 @@ impl Ranks {
 
     /// Returns the first failure. A skip counts only if nothing failed.
     fn first_cause(&mut self) -> Option<RankFailure> {
-        sort::by_key(&mut self.failed, RankFailure::order);
+        self.failed.sort_by_key(RankFailure::order);
         let mut failed = self.failed.drain(..);
         let mut first = failed.next()?;
         first.then = failed.map(|other| format!("{}, {}", other.subject(), other.reason())).collect();

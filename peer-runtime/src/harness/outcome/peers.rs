@@ -6,7 +6,6 @@ use super::fault::Fault;
 use crate::origin::Snapshot;
 use crate::registry;
 use crate::scope::Scope;
-use crate::sort;
 use crate::stacks::{Functions, Stacks};
 use crate::timeouts::{Deadline, QUESTIONS};
 
@@ -49,7 +48,7 @@ impl Peers {
         let peers = Self::looked_at(scope, fault.is_timeout(), deadline);
         let mut caught: Vec<_> =
             scope.and_outer().flat_map(Scope::unknown_panics).map(|panic| (panic.node, panic.location)).collect();
-        sort::by_key(&mut caught, Clone::clone);
+        caught.sort();
         caught.dedup();
         caught.retain(|(node, place)| peers.all().any(|peer| peer.name() == node && peer.has_caught(place, deadline)));
         Self { caught, ..peers }

@@ -4,7 +4,6 @@ use super::tree::{Branch, Item};
 use crate::harness::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 use crate::registry::SourceLocation;
 use crate::scope::Nodes;
-use crate::sort;
 
 /// Returns a sentence for each mistake in the declarations. `suite` is the plan of all of them.
 pub(crate) fn problems(suite: &Branch) -> Vec<String> {
@@ -17,7 +16,7 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
 /// Rejects hooks that are in no group, and two hooks for one moment.
 fn check_places(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
-    sort::by_key(&mut hooks, |hook| hook.place);
+    hooks.sort_by_key(|hook| hook.place);
     for (index, hook) in hooks.iter().enumerate() {
         let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.moment.is_of_suite());
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {

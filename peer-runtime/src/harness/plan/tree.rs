@@ -2,7 +2,6 @@
 
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 use crate::registry::SourceLocation;
-use crate::sort;
 
 /// A group and everything in it. The outermost group is the suite, and so the whole plan.
 pub(crate) struct Branch {
@@ -62,7 +61,7 @@ impl Branch {
                 inner.sort();
             }
         }
-        sort::by_key(&mut self.items, Item::place);
+        self.items.sort_by_key(Item::place);
     }
 
     /// All tests in it, in order.
@@ -114,7 +113,7 @@ pub(crate) fn before_in_sequence(test: &Test) -> usize {
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
     let mut around: Vec<_> = GROUPS.iter().filter(|group| is_in(test.module, group.module)).collect();
-    sort::by_key(&mut around, |group| group.module.len());
+    around.sort_by_key(|group| group.module.len());
     around
 }
 

@@ -11,7 +11,6 @@ use crate::harness::event::Finished;
 use crate::harness::outcome::{Peers, Verdict};
 use crate::origin::{Activity, Description, Snapshot};
 use crate::scope::Line;
-use crate::sort;
 use crate::truncate;
 
 /// How much output a bundle has at most, in bytes: the newest lines.
@@ -45,7 +44,7 @@ fn activities(Peers { since, own, of_groups, .. }: &Peers) -> Vec<PastActivity> 
         peer.activities(since).into_iter().map(move |activity| (node.clone(), activity))
     };
     let mut all: Vec<_> = own.iter().chain(of_groups).flat_map(of_node).collect();
-    sort::by_key(&mut all, |(_, activity)| activity.since);
+    all.sort_by_key(|(_, activity)| activity.since);
     let shown = |(node, activity): (String, Activity)| PastActivity {
         node,
         at: activity.since.saturating_duration_since(since),

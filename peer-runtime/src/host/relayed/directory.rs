@@ -4,14 +4,15 @@ use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::FlockOperation::NonBlockingLockExclusive;
+use rustix::fs::flock;
 
 use crate::name;
 use crate::resources;
 use crate::secure_dir;
-use crate::sys;
 use crate::timeouts::ABANDONED;
 
 /// The beginning of its name.
@@ -46,7 +47,7 @@ impl Directory {
         };
         let with_path = |error: io::Error| not_made(&path, &error);
         let lock = File::create(path.join(LOCK)).map_err(with_path)?;
-        sys::try_lock(lock.as_fd()).map_err(with_path)?;
+        flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
         Ok(Self { path, kept: HashSet::new(), in_order: false, _lock: lock })
     }
 
@@ -108,7 +109,8 @@ fn remove_abandoned(temporary: &Path) {
         let lock = path.join(LOCK);
         let is_old = || lock.metadata().ok()?.modified().ok()?.elapsed().ok().map(|age| age > ABANDONED);
         // A new one may not be locked yet.
-        if is_old() == Some(true) && File::open(&lock).is_ok_and(|lock| sys::try_lock(lock.as_fd()).is_ok()) {
+        if is_old() == Some(true) && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
+        {
             let _ = resources::remove(&path); // The next relay tries again.
         }
     }

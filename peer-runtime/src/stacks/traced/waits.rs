@@ -4,7 +4,6 @@ use super::Functions;
 use super::place::{path, user_frame};
 use super::sampled::Sampled;
 use super::thread::Thread;
-use crate::sort;
 use crate::stack_frame::StackFrame;
 
 /// Says what keeps a node from answering. That is, in this order: a signal has stopped it, its threads wait for each other,
@@ -14,7 +13,7 @@ pub(super) fn blocked(sampled: &Sampled, functions: &Functions, failure: &str) -
         return Some(format!("`{node}` does not run: a signal such as SIGSTOP has stopped it"));
     }
     let mut nodes: Vec<_> = sampled.threads().collect();
-    sort::by_key(&mut nodes, |(node, _)| !failure.contains(node));
+    nodes.sort_by_key(|(node, _)| !failure.contains(node));
     let deadlock = nodes.iter().find_map(|(node, threads)| Some(format!("`{node}` {}", deadlock(threads)?)));
     // A call may only wait for a server on another node, and that server for a lock.
     let lock = || {
