@@ -76,10 +76,11 @@ pub(crate) fn files(extension: &str) -> Vec<Source> {
     found
 }
 
-/// Returns every Rust file that must follow the rules. The inputs of the compile-fail tests are wrong on purpose.
+/// Returns every Rust file that must follow the rules. The inputs of the compile-fail tests are wrong on purpose,
+/// and so are the servers of the consumer crates.
 pub(crate) fn rust() -> Vec<Source> {
     let mut files = files("rs");
-    files.retain(|file| !file.path.starts_with("tests/ui/"));
+    files.retain(|file| !file.path.starts_with("tests/ui/") && !file.path.starts_with("tests/consumers/"));
     assert!(!files.is_empty(), "no Rust file found below {}", root().display());
     files
 }
