@@ -33,6 +33,7 @@ mod panic;
 mod reason;
 mod sanitize;
 mod secure_dir;
+mod setting;
 mod stack_frame;
 mod state;
 mod threads;

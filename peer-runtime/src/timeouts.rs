@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::time::MissedTickBehavior;
 
 use crate::mutex::Mutex;
+use crate::setting;
 
 /// A time-out that never expires. Every function of this crate that takes a time-out accepts it. OTP has `infinity`.
 ///
@@ -293,7 +294,7 @@ pub(crate) fn tenths(duration: Duration) -> String {
 /// The node that a debugger will stop: `PEER_DEBUG` is a part of its name. [`Deadline::of_user`] has no limits then.
 pub(crate) fn debugged() -> Option<&'static str> {
     static DEBUGGED: LazyLock<Option<String>> =
-        LazyLock::new(|| std::env::var("PEER_DEBUG").ok().filter(|part| !part.is_empty()));
+        LazyLock::new(|| setting::text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
     DEBUGGED.as_deref()
 }
 

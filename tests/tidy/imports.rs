@@ -30,6 +30,7 @@ const LEAVES: &[&str] = &[
     "reason",
     "sanitize",
     "secure_dir",
+    "setting",
     "stack_frame",
     "state",
     "term",

@@ -28,6 +28,7 @@ use crate::options::{BootNotify, Exec, PeerDown, Shutdown, Signal};
 use crate::owner::PeerEvent;
 use crate::process::{Process, Spawned};
 use crate::reason::Reason;
+use crate::setting;
 use crate::state::PeerState;
 use crate::timeouts::{BOOT, Deadline, EXIT_AFTER_LINK, KILLED, SOON, display};
 use crate::wire::message::{self, BootSpec, Connect, ToPeer};
@@ -111,7 +112,7 @@ struct Control {
 
 /// Whether `PEER_BOOT_DEBUG` requests every step of a boot.
 pub(super) fn debugging() -> bool {
-    std::env::var_os("PEER_BOOT_DEBUG").is_some_and(|value| !value.is_empty() && value != "0")
+    setting::is_on("PEER_BOOT_DEBUG")
 }
 
 pub(super) fn spawn(new: New) {
