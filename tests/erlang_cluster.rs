@@ -1,11 +1,11 @@
 //! Erlang nodes and nodes of this process in one cluster. It needs `erl`, or a command for it in `PEER_TEST_ERL`.
-#![cfg(feature = "erlang")]
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stderr, reason = "tests")]
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Instant;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use peer::erlang::{self, Atom, Charlist, Node, NodeEvent, Pairs, Pid, Signal, Term};
 use peer::prelude::*;
 
@@ -174,9 +174,9 @@ async fn a_restarted_node_is_connected_again() -> peer::Result {
     let beam = beam(&node, "stays", &[]).await?;
     let name = peer::random_name("restarts");
     for _ in 0..20 {
-        let restarted = erlang::node().name(&*name).cookie(node.cookie()).start().await;
         // EPMD may notice the end of the old one later.
-        let Ok(restarted) = restarted else { continue };
+        while node.names().await?.contains(&name) {}
+        let restarted = erlang::node().name(&*name).cookie(node.cookie()).start().await?;
         assert!(restarted.ping(&beam.name).await && restarted.ping(node.name().as_str()).await);
         let connected: bool = node.call(&beam.name, "net_kernel", "connect_node", &(restarted.name(),)).await?;
         assert!(connected);
@@ -308,7 +308,7 @@ async fn a_node_that_does_not_read_slows_down_senders() -> peer::Result {
 async fn a_process_is_the_origin_of_an_erlang_peer() -> peer::Result {
     let node = erlang::node().start().await?;
     let mut origin = node.process();
-    let flags = ["-user", "peer", "-origin", &base64(&Term::Pid(origin.pid().clone()).to_binary())];
+    let flags = ["-user", "peer", "-origin", &BASE64_STANDARD.encode(Term::Pid(origin.pid().clone()).to_binary())];
     // Output goes to the group leader, so no line reports that it is ready.
     let starting = beam(&node, "peer", &flags);
     let served = async {
@@ -331,19 +331,6 @@ async fn a_process_is_the_origin_of_an_erlang_peer() -> peer::Result {
     drop(origin);
     assert!(matches!(nodes.next(DEADLINE).await?, NodeEvent::Down { .. }));
     Ok(())
-}
-
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::new();
-    for chunk in bytes.chunks(3) {
-        let number = chunk.iter().chain(&[0; 3]).take(3).fold(0, |number, byte| number << 8 | usize::from(*byte));
-        for digit in 0..4 {
-            let is_used = digit <= chunk.len();
-            text.push(if is_used { DIGITS[number >> (18 - 6 * digit) & 63].into() } else { '=' });
-        }
-    }
-    text
 }
 
 /// The names at the EPMD of the machine, if it runs.
@@ -369,3 +356,5 @@ async fn the_machine_has_no_trace() -> peer::Result {
     assert_eq!(map, Term::Map(Pairs(vec![(atom("a"), Term::Integer(1))])));
     Ok(())
 }
+
+peer::main!();
