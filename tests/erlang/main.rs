@@ -3,6 +3,7 @@
 //! `peer::main!()` runs them: it reports a test whose program is missing as ignored, with the name of the package.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
+mod book;
 mod distribution;
 #[path = "../programs/installed.rs"]
 #[allow(dead_code, reason = "other targets use the rest of it")]

@@ -213,8 +213,14 @@ async fn a_node_stops_by_each_policy() -> peer::Result {
     for connection in CONNECTIONS {
         for shutdown in [Shutdown::Close, Shutdown::Halt, Shutdown::Graceful(limit)] {
             let node = peer::start_link(erlang(connection).shutdown(shutdown)).await?;
+            // Only a graceful stop calls this function.
+            let () = node.eval("application:set_env(kernel, shutdown_func, {erlang, display})").await?;
             node.stop().await?;
-            node.gone().await;
+            assert_eq!(node.gone().await, Reason::Stopped);
+            let status = node.exit_status().unwrap();
+            assert!(status.code().is_some(), "{connection:?}, {shutdown:?}: the origin had to kill it: {status}");
+            let was_graceful = node.output().iter().any(|line| line.text().trim() == "shutdown");
+            assert_eq!(was_graceful, matches!(shutdown, Shutdown::Graceful(_)), "{connection:?}, {shutdown:?}");
         }
     }
     Ok(())

@@ -5,9 +5,15 @@ use std::path::{Path, PathBuf};
 use peer::prelude::*;
 
 use crate::installed::installed;
-use crate::support::example;
+use crate::support::{example, says};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/erlang");
+
+/// Ignores the test; with `CI`, it fails.
+fn missing(why: &str) -> ! {
+    assert!(std::env::var_os("CI").is_none(), "{why}");
+    peer::skip(why)
+}
 
 /// Runs the suite, behind a prefix that reaches another Erlang.
 async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
@@ -19,11 +25,11 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
     let reason = suite.gone().await;
     let output: Vec<String> = suite.output().iter().map(|line| line.text().to_owned()).collect();
     let complete = output.iter().find(|line| line.contains("TEST COMPLETE"));
-    let passed = complete.is_some_and(|line| line.contains(" 0 failed"));
+    let passed = complete.is_some_and(|line| line.contains(" 0 failed") && !line.contains(" 0 ok"));
     assert!(passed && reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
     // A case may need an option that an old release lacks. Any other skip must not pass unseen.
     if let Some(skipped) = output.iter().find(|line| line.starts_with("skipped ") && !line.contains("has no option")) {
-        peer::skip(format!("the suite {skipped}"));
+        missing(&format!("the suite {skipped}"));
     }
     Ok(())
 }
@@ -32,7 +38,7 @@ async fn run_suite(prefix: &[PathBuf]) -> peer::Result {
 fn debian_prefix(debian: &str) -> [PathBuf; 2] {
     let debians = std::env::var_os("DEBIANS").map_or_else(|| "/var/cache/peer-debian".into(), PathBuf::from);
     if !debians.join(debian).join("usr/bin/erl").exists() {
-        peer::skip(format!("there is no Erlang of Debian {debian}; run `tests/erlang/debian {debian}` as root"));
+        missing(&format!("there is no Erlang of Debian {debian}; run `tests/erlang/debian {debian}` as root"));
     }
     [Path::new(FOLDER).join("debian"), debian.into()]
 }
@@ -88,6 +94,20 @@ async fn a_program_with_such_arguments_stays_a_program() -> peer::Result {
     Ok(())
 }
 
+#[peer_test]
+async fn peer_otp_is_a_switch() -> peer::Result {
+    let program = (example("peer_node"), ["-user", "peer", "--print", "mine"]);
+    let options =
+        |value| StartOptions::new().program(program.clone()).env([("PEER_OTP", value)]).ready(Ready::Line("mine"));
+    for off in ["", "0", "Off"] {
+        peer::start_link(options(off)).await?.kill().await?;
+    }
+    // A peer ends with its standard input, and prints through its origin.
+    assert!(peer::start_link(options("Yes")).await.unwrap_err().is_boot_failed());
+    says(peer::start_link(options("perhaps")).await.unwrap_err(), &["PEER_OTP", "perhaps"]);
+    Ok(())
+}
+
 /// Runs the tests of Erlang nodes with the Erlang of another Debian.
 async fn run_origin_in(debian: &str) -> peer::Result {
     let prefix = debian_prefix(debian);
@@ -96,7 +116,8 @@ async fn run_origin_in(debian: &str) -> peer::Result {
     let run = peer::start_link(run).await?;
     let reason = run.gone().await;
     let output: Vec<String> = run.output().iter().map(|line| line.text().to_owned()).collect();
-    assert!(reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
+    let has_run = output.iter().any(|line| line.starts_with("test result: ok.") && !line.contains(" 0 passed"));
+    assert!(has_run && reason == Reason::Exited(0), "{reason}:\n{}", output.join("\n"));
     Ok(())
 }
 

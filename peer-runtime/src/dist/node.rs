@@ -35,7 +35,7 @@ use crate::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_T
 /// Makes this process a node of an Erlang cluster: a hidden one, to which other nodes connect only on request. OTP's
 /// `net_kernel:start/2`.
 ///
-/// Other nodes can call the [`#[remote]`](https://docs.rs/peer/latest/peer/attr.remote.html) functions of this process, and
+/// Other nodes can call the `#[remote]` functions of this process, and
 /// send messages to its [`Process`]es.
 ///
 /// By default it uses an EPMD of its own: the nodes of a test never touch the EPMD of the machine, and leave no daemon.

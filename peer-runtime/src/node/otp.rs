@@ -14,6 +14,7 @@ use crate::link::blocking::Incoming;
 use crate::link::packets::Packets;
 use crate::owner::PeerEvents;
 use crate::panic;
+use crate::setting;
 use crate::sys::{self, Start};
 use crate::term::Pid;
 use crate::timeouts::{Deadline, LAST_WORDS};
@@ -113,7 +114,7 @@ fn is_child_of_erlang() -> bool {
         }
         parent = value("PPid:").and_then(|pid| pid.parse().ok());
     }
-    std::env::var_os(PARENT).is_some_and(|value| !value.is_empty())
+    setting::variable(PARENT, setting::switch).unwrap_or_else(|fault| boot::fail(&fault)) == Some(true)
 }
 
 fn try_prepare(arguments: Arguments, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {

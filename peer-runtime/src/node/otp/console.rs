@@ -79,8 +79,11 @@ impl Console {
                 }
             }
         };
-        // Without the thread, the next reply of a call takes the output along.
-        let _ = threads::spawn("peer-console", relay);
+        if let Err(error) = threads::spawn("peer-console", relay) {
+            let effect = "output appears only after calls, and printing blocks when the pipe is full";
+            self.note(out, &format!("cannot start the console thread: {error}; {effect}"));
+            out.flush();
+        }
     }
 
     /// Requests to print what has been written by now, before anything that the node sends next. Returns the answer to the

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::io;
+use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -28,6 +29,9 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
     let (open, closed) = watch::channel(false);
     let mut ending = std::mem::replace(&mut context.ending, closed);
     let stream = Stream::text(context.shared.frame_limit);
+    let shared = Arc::clone(&context.shared);
+    let broke =
+        move |error: io::Error| shared.note(&format!("the control connection over distribution broke: {error}"));
     let frames = FrameReader { reader: Reader::new(input)?, stream, context };
     let carry = async move {
         let _open = open;
@@ -41,14 +45,17 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
         let mut exited = ending.clone();
         // Each error ends the connection, and the control process reports that.
         let receive = async {
-            if tunnel::receive(&received, &mut process).await.is_ok() {
+            match tunnel::receive(&received, &mut process).await {
                 // The node waits for this before it exits.
-                drop(process);
-                io_thread::is_set(&mut exited).await;
+                Ok(()) => drop(process),
+                // The node is down, and its exit status says why.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => return,
+                Err(error) => return broke(error),
             }
+            io_thread::is_set(&mut exited).await;
         };
         let send = async {
-            let _ = tunnel::send(sent, &member, &node).await;
+            tunnel::send(sent, &member, &node).await.unwrap_or_else(&broke);
             pending().await
         };
         let give_up = async {
