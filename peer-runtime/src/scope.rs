@@ -21,4 +21,5 @@ pub(crate) use current::{has_no_root, root, send_to_root};
 pub use handle::Scope;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use panics::Panicked;
+pub(crate) use printed_panics::PrintedPanic;
 pub(crate) use settle::{settle, settle_test, take_panic};

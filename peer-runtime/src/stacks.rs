@@ -7,11 +7,13 @@
 mod none;
 #[cfg(feature = "stacks")]
 mod traced;
+mod view;
 
 #[cfg(not(feature = "stacks"))]
 pub(crate) use none::{OwnStack, OwnThread, Stacks, copied, describe, of_crash};
 #[cfg(feature = "stacks")]
 pub(crate) use traced::{OwnStack, OwnThread, Stacks, copied, describe, of_crash};
+pub(crate) use view::{NodeStacks, Stack};
 
 /// What a node may be doing for its origin.
 #[cfg_attr(not(feature = "stacks"), expect(dead_code, reason = "nothing looks for them"))]

@@ -81,6 +81,19 @@ pub(crate) const MEMORY_SEEN: Duration = Duration::from_secs(1);
 pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
 /// From the end of a crashed node until its frames have names.
 pub(crate) const NAMES: Duration = Duration::from_secs(5);
+/// How long the origin may read the tasks of all nodes of a failed test.
+#[cfg(feature = "stacks")]
+pub(crate) const TASKS: Duration = Duration::from_secs(10);
+/// How long a suspect thread or task is watched for progress.
+#[cfg(feature = "stacks")]
+pub(crate) const PROGRESS: Duration = Duration::from_millis(200);
+/// How long a request of a test is unanswered before the memory of its server is copied.
+#[cfg(feature = "stacks")]
+pub(crate) const UNANSWERED: Duration = Duration::from_millis(300);
+/// A panic that a node survived is the cause of a failure that follows within this time.
+pub(crate) const RECENT_PANIC: Duration = Duration::from_secs(1);
+/// How long the nodes of a failed test may take to list their panics.
+pub(crate) const PANIC_LIST: Duration = Duration::from_millis(500);
 /// How long the threads of a node may take to stop for a look at their stacks.
 #[cfg(feature = "stacks")]
 pub(crate) const STOPPED: Duration = Duration::from_millis(500);

@@ -24,7 +24,12 @@ pub(crate) fn attach(peer: &Arc<PeerShared>, panic: &mut RemotePanic) {
 }
 
 fn fetch(peer: &PeerShared, panic: u64) -> String {
-    let found = ask(peer, Deadline::after(BACKTRACE), &|seq| ToPeer::Backtrace { seq, panic });
+    of_panic(peer, panic, Deadline::after(BACKTRACE))
+}
+
+/// Asks for what [`backtrace`](crate::panic::backtrace) returns in the peer.
+pub(super) fn of_panic(peer: &PeerShared, panic: u64, deadline: Deadline) -> String {
+    let found = ask(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&found).into_owned()
 }
 

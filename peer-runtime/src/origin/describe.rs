@@ -82,6 +82,15 @@ impl Snapshot {
         self.state() == PeerState::Running && backtraces::is_caught(&self.shared, location, deadline)
     }
 
+    /// Asks for the backtrace of its panic with this number. Empty if it does not answer.
+    pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
+        if self.state() == PeerState::Running {
+            backtraces::of_panic(&self.shared, panic, deadline)
+        } else {
+            String::new()
+        }
+    }
+
     /// Asks for the stacks of its threads.
     pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Vec<u8> {
         backtraces::stacks(&self.shared, deadline)

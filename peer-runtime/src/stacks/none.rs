@@ -1,6 +1,6 @@
 //! Without the feature `stacks`, nothing is known.
 
-use super::Functions;
+use super::{Functions, NodeStacks};
 use crate::wire::crash::CrashNotice;
 
 #[derive(Clone, Default)]
@@ -9,6 +9,10 @@ pub(crate) struct Stacks;
 impl Stacks {
     pub(crate) fn of(_: Vec<(String, Option<u32>)>, _: impl Fn(&str) -> Vec<u8>) -> Self {
         Self
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<NodeStacks> {
+        Vec::new()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -16,7 +16,7 @@ pub(crate) use sample::Sample;
 use sample::{Copied, ThreadSample};
 use sampled::Sampled;
 
-use super::Functions;
+use super::{Functions, NodeStacks};
 use crate::codec;
 use crate::stack_frame::StackFrame;
 use crate::sys;
@@ -54,6 +54,11 @@ impl Stacks {
     /// The remote functions that the nodes run: the node, the function, and where it is.
     pub(crate) fn running(&self, functions: &Functions) -> Vec<(String, String, String)> {
         self.0.threads().flat_map(|(node, threads)| waits::running(node, threads, functions)).collect()
+    }
+
+    /// The threads and tasks of each node.
+    pub(crate) fn nodes(&self) -> Vec<NodeStacks> {
+        self.0.threads().map(|(node, threads)| sampled::view(node, threads)).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -1,13 +1,13 @@
 //! How one attempt of a test or a hook ended.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::fault::Fault;
 use super::first_cause::FirstCause;
 use super::peers::Peers;
 use crate::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
-use crate::scope::Line;
+use crate::scope::{Line, Scope};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
 #[derive(Default)]
@@ -34,6 +34,14 @@ pub(crate) struct AttemptOutcome {
 }
 
 impl AttemptOutcome {
+    /// Finds the first cause of the fault, from the peers and the output. Weaker evidence becomes comments.
+    pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
+        let Some(fault) = &self.fault else { return };
+        let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), fault, failed_at);
+        self.first_cause = cause;
+        self.comments.extend(notes);
+    }
+
     /// Removes the backtrace of a remote panic from the output if the fault already contains it.
     pub(crate) fn drop_repeated_backtrace(&mut self) {
         let fault = self.fault.as_ref().map(Fault::to_string).unwrap_or_default();

@@ -84,7 +84,7 @@ impl Fault {
     /// Whether the test waited for something that did not happen in time.
     pub(crate) fn is_timeout(&self) -> bool {
         match self.innermost() {
-            Self::TimedOut(_) => true,
+            Self::TimedOut(_) | Self::Interrupted => true,
             Self::Returned(error) => error.error().is_some_and(|error| error.is_timeout() || error.is_barrier()),
             // The text of each time-out of this crate has one of these.
             Self::Panicked(panic) => [" within ", "timed out after "].iter().any(|text| panic.message.contains(text)),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::fault::Fault;
 use super::peers::Peers;
 use crate::harness::declare::BodyError;
-use crate::scope::Scope;
+use crate::scope::{Line, Scope};
 
 /// The first thing that went wrong on a node before a test failed: a panic, an exit that the test did not ask for, or a
 /// node that hangs.
@@ -31,9 +31,30 @@ impl Fault {
 }
 
 impl FirstCause {
+    /// The node that it blames. `None` if it only lists candidates, or says where the test waited.
+    pub(crate) fn node(&self) -> Option<&str> {
+        Some(self.what.strip_prefix('`')?.split_once('`')?.0)
+    }
+
+    /// The source locations that it names, most important first: `file:line` or `file:line:column`.
+    pub(crate) fn locations(&self) -> Vec<&str> {
+        let words = self.what.split_whitespace().map(|word| word.trim_end_matches([',', ':']));
+        words.filter(|word| word.contains(".rs:")).collect()
+    }
+
+    /// Returns the cause, and notes on weaker evidence.
+    pub(crate) fn find(
+        scope: &Scope,
+        (peers, _): (&Peers, &[Line]),
+        fault: &Fault,
+        failed_at: Instant,
+    ) -> (Option<Self>, Vec<String>) {
+        (Self::of_event(scope, peers, fault, failed_at).or_else(|| Self::of_hang(peers, fault)), Vec::new())
+    }
+
     /// Finds the earliest event in this scope and those around it that may have caused `fault`. Leaves out events that
     /// the test knows of or that `fault` mentions.
-    pub(crate) fn find(scope: &Scope, peers: &Peers, fault: &Fault, failed_at: Instant) -> Option<Self> {
+    fn of_event(scope: &Scope, peers: &Peers, fault: &Fault, failed_at: Instant) -> Option<Self> {
         if !matches!(
             fault.innermost(),
             Fault::Panicked(_) | Fault::Returned(_) | Fault::Rank(_) | Fault::Boot(_) | Fault::TimedOut(_)

@@ -42,7 +42,7 @@ impl Peers {
 
     /// Like [`of`](Self::of). After a failure, also takes the stacks: the cause may be on another node.
     pub(crate) fn after(scope: &Scope, fault: Option<&Fault>) -> Self {
-        let is_failure = |fault: &&Fault| !fault.is_skip() && !matches!(fault, Fault::Interrupted);
+        let is_failure = |fault: &&Fault| !fault.is_skip();
         let Some(fault) = fault.filter(is_failure) else { return Self::of(scope) };
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::looked_at(scope, fault.is_timeout(), deadline);

@@ -10,7 +10,7 @@ use super::worker::{Job, Purpose, Worker};
 use crate::harness::declare::{Body, Crashes, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
-use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, FirstCause, passes};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, passes};
 use crate::mutex::Mutex;
 use crate::scope::{Scope, Show};
 use crate::timeouts;
@@ -88,12 +88,9 @@ pub(super) fn run(
     // What the groups printed during the test matters only if the test failed.
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.drop_repeated_backtrace();
-    outcome.first_cause = match (&outcome.fault, failed_at) {
-        (Some(fault), Some(at)) => {
-            FirstCause::find(&scope, &outcome.peers, fault, at).or_else(|| FirstCause::of_hang(&outcome.peers, fault))
-        }
-        _ => None,
-    };
+    if let Some(at) = failed_at {
+        outcome.diagnose(&scope, at);
+    }
     outcome.comments.splice(0..0, scope.comments());
     // An abandoned test may have been about to skip.
     let may_have_skipped = outcome.fault.as_ref().is_some_and(Fault::is_abandoned)

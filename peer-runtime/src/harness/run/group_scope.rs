@@ -8,7 +8,7 @@ use super::cancel::Cancel;
 use super::worker::{Job, Purpose, Worker};
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, FirstCause, Peers};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, Peers};
 use crate::scope::{self, Scope, Show};
 use crate::timeouts;
 
@@ -85,18 +85,18 @@ impl GroupScope {
         scope.panics().remove(fault.recorded_panic());
         let directory = if fault.is_skip() { None } else { scope.directory() };
         self.has_reported_directory |= directory.is_some();
-        let peers = self.worker.take_peers();
-        Box::new(AttemptOutcome {
+        let (peers, failed_at) = (self.worker.take_peers(), fault.at());
+        let mut outcome = Box::new(AttemptOutcome {
             took,
             output: scope.output(scope.outer(), false),
             comments: scope.comments(),
             directory,
-            first_cause: FirstCause::find(&scope, &peers, &fault, fault.at())
-                .or_else(|| FirstCause::of_hang(&peers, &fault)),
             peers,
             fault: Some(fault),
             ..AttemptOutcome::default()
-        })
+        });
+        outcome.diagnose(&scope, failed_at);
+        outcome
     }
 
     /// Ends everything that the group owns. Keeps its directory unless everything in it `passed`. If a thread is still

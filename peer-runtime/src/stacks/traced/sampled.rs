@@ -7,6 +7,7 @@ use super::sample::Sample;
 use super::thread::Thread;
 use super::unwind;
 use crate::stack_frame::StackFrame;
+use crate::stacks::view::{NodeStacks, Stack};
 
 #[derive(Default)]
 pub(super) struct Sampled {
@@ -63,4 +64,12 @@ fn of_node(node: &str, threads: &[Thread]) -> String {
         let _ = writeln!(text, "  threads that run none of your code: {idle}");
     }
     text
+}
+
+pub(super) fn view(node: &str, threads: &[Thread]) -> NodeStacks {
+    let stack = |thread: &Thread| {
+        let frames = thread.frames.iter().filter(|frame| frame.is_of_user()).cloned().collect();
+        Stack { kind: "thread", count: 1, evidence: Vec::new(), frames }
+    };
+    NodeStacks { node: node.to_owned(), stacks: threads.iter().map(stack).collect(), notes: Vec::new() }
 }
