@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cargo;
 use crate::name;
+use crate::setting;
 
 /// Names another directory than `peer-dumps`. A relative path is in cargo's target directory. An empty value turns
 /// bundles off.
@@ -96,13 +97,14 @@ impl Bundle<'_> {
 
 /// The directory of all bundles.
 fn directory() -> Option<PathBuf> {
-    let (executable, chosen) = (name::own_path(), std::env::var_os(DIRECTORY));
-    match (cargo::target_dir(&executable), chosen) {
-        (_, Some(chosen)) if chosen.is_empty() => None,
-        (Some(target), Some(chosen)) => Some(target.join(chosen)),
-        (Some(target), None) => Some(target.join("peer-dumps")),
-        (None, chosen) => std::path::absolute(chosen?).ok(),
-    }
+    let chosen = match setting::text(DIRECTORY) {
+        Some(text) if setting::is_off(&text) => return None,
+        None if std::env::var_os(DIRECTORY).is_some() => return None,
+        chosen => chosen.filter(|text| setting::switch(text).is_err()).map(PathBuf::from),
+    };
+    let Some(target) = cargo::output_dir() else { return std::path::absolute(chosen?).ok() };
+    let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
+    Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
 }
 
 /// The name of this executable. With that of its package, as nextest does, because many packages have a `tests/it.rs`.

@@ -83,10 +83,7 @@ impl SpawnFault {
         if *kind == NotFound
             && let Some(command) = cargo::build_command(Path::new(program))
         {
-            return Some(format!(
-                "cargo does not build the programs of other packages: run `{command}`, with the name of the package \
-                that contains it"
-            ));
+            return Some(format!("cargo does not build the programs of other packages: run `{command}`"));
         }
         Some(match kind {
             NotFound if Path::new(program).exists() => {

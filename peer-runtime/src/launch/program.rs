@@ -2,10 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::cargo;
 use crate::options::{Exec, StartOptions};
 
 /// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
 pub(super) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
+    if let Some(moved) = cargo::relocated(&exec.program) {
+        return moved;
+    }
     // The keeper searches `PATH` for a name without a directory.
     let is_path = exec.program.parent().is_some_and(|parent| parent != Path::new(""));
     if options.current_dir.is_some() && is_path {

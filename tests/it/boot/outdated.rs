@@ -23,7 +23,7 @@ async fn a_missing_executable_has_a_build_hint() {
     for options in [StartOptions::new().exec(&program), StartOptions::new().program(&program)] {
         let error = peer::start_link(options).await.unwrap_err();
         assert!(error.is_boot_failed());
-        says(&error, &["No such file", "`cargo build -p mydb`"]);
+        says(&error, &["No such file", "`cargo build --workspace --bin mydb`"]);
     }
 }
 
@@ -33,7 +33,8 @@ async fn an_outdated_executable_is_reported_when_it_fails() -> peer::Result {
     let source = folder.path("my admin.rs");
     let rule = format!("{}: /no/such/file {}\n", program.display(), source.display().to_string().replace(' ', "\\ "));
     fs::write(folder.path("debug/mydb.d"), rule).unwrap();
-    let outdated = [&*format!("is older than its source `{}`", source.display()), "`cargo build -p mydb`"];
+    let outdated =
+        [&*format!("is older than its source `{}`", source.display()), "`cargo build --workspace --bin mydb`"];
 
     symlink("/bin/sh", &program).unwrap();
     let fails = || ct_peer!({ exec: (program.to_str().unwrap(), ["-c", "exit 3"]) });
