@@ -7,7 +7,7 @@ mod priv_dir_name;
 use ports::Ports;
 use priv_dir::PrivDir;
 pub(crate) use priv_dir::remove;
-pub(crate) use priv_dir_name::base;
+pub(crate) use priv_dir_name::{base, shortened};
 
 /// The directory and the ports of one scope, made at their first use.
 #[derive(Debug)]

@@ -29,6 +29,9 @@ pub(crate) trait Adopter: Owner {
 
     fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
+    /// Like [`make_dir`](Self::make_dir), by a path that leaves room for a Unix socket.
+    fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
+
     /// Keeps `peer`, unless it already does. Fails if the scope has ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
 }

@@ -208,6 +208,26 @@ impl Peer {
         &self.handle.launch_spec.name
     }
 
+    /// Returns the directory of the peer: what [`priv_dir`](crate::priv_dir) returns in it, and where it works with
+    /// [`own_dir`](StartOptions::own_dir). The path leaves room for a Unix socket with a name of 20 bytes.
+    ///
+    /// # Errors
+    /// The peer runs on another host, its scope has ended, or the directory cannot be made.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// std::os::unix::net::UnixListener::bind(peer.priv_dir()?.join("admin.sock"))?;
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
+        if let Some(host) = self.shared().other_host() {
+            let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
+            return Err(Error::new(crate::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
+        }
+        self.handle.launch_spec.owner.make_short_dir(self.name())
+    }
+
     /// Returns the options that the peer was started with, its name included.
     pub fn options(&self) -> &StartOptions {
         &self.handle.launch_spec.options

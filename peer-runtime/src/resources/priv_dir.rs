@@ -11,6 +11,7 @@ use super::priv_dir_name;
 use crate::error::{Error, ErrorKind};
 use crate::mutex::Mutex;
 use crate::secure_dir::{self, is_secure};
+use crate::setting;
 
 const PRIV_DIR: &str = "priv_dir";
 const KEEP: &str = "PEER_KEEP_DIRS";
@@ -120,7 +121,7 @@ impl PrivDir {
 
     /// Whether the directory stays at the end, even if the test passed.
     pub(crate) fn is_kept(&self) -> bool {
-        self.keep.load(Ordering::Relaxed) || is_asked_for()
+        self.keep.load(Ordering::Relaxed) || setting::is_on(KEEP)
     }
 
     pub(crate) fn keep(&self) {
@@ -147,10 +148,6 @@ impl PrivDir {
 fn make_both(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), secure_dir::create_or_open)?;
     secure_dir::create_or_open(path)
-}
-
-fn is_asked_for() -> bool {
-    std::env::var_os(KEEP).is_some_and(|value| !value.is_empty() && value != "0")
 }
 
 /// Removes a directory and its content, also directories without write permission.

@@ -9,17 +9,30 @@ use rustix::fs::Access;
 
 use crate::cargo;
 use crate::name;
+use crate::secure_dir;
+use crate::truncate;
 
-/// The longest part of a name that identifies the owner, in bytes. The path of a Unix socket has at most 107.
+/// The longest part of a name that identifies the owner, in bytes.
 const LONGEST: usize = 64;
+/// The longest path of a directory, in bytes. That of a Unix socket has at most 107, which leaves 20 for its name.
+const DIRECTORY: usize = 86;
+/// The bytes that a [`shortened`] link adds to a path.
+const LINK: usize = 7;
+/// The bytes that a scope adds to its base besides the name of its owner: separators, a process id and a number.
+const NUMBERS: usize = 14;
 
 /// A path that no other directory has: `<executable>-<owner>-<ospid>-<n>`, with `-` for `::`.
 pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
+    let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
+    let others = [temporary(), "/tmp".into()].into_iter().filter_map(writable);
+    let short = std::iter::once(base().to_owned()).chain(others).find(|base| room(base) > 0);
+    let base = short.unwrap_or_else(|| base().to_owned());
     let prefix = prefix(&name::of_program(&name::own_path()), owner);
+    let prefix = truncate::start(&prefix, room(&base).max(1));
     loop {
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = base().join(format!("{prefix}-{}-{n}", std::process::id()));
+        let path = base.join(format!("{prefix}-{}-{n}", std::process::id()));
         // An earlier process with the same pid may have kept its directory.
         if fs::symlink_metadata(&path).is_err() {
             return path;
@@ -30,6 +43,25 @@ pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
 fn prefix(executable: &str, owner: Option<&str>) -> String {
     let owner = owner.map(|owner| format!("-{owner}")).unwrap_or_default();
     name::for_file(&format!("{executable}{owner}"), LONGEST)
+}
+
+/// Returns the directory of a peer, or a hidden link to it if its path leaves no room for a Unix socket.
+pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
+    let link = || {
+        let fits = |scope: &&Path| scope.as_os_str().len() + LINK <= DIRECTORY;
+        let scope = directory.ancestors().take_while(|folder| secure_dir::is_secure(folder)).find(fits)?;
+        let below = directory.strip_prefix(scope).ok()?;
+        for n in 1_u32.. {
+            let link = scope.join(format!(".n{n}"));
+            match std::os::unix::fs::symlink(below, &link) {
+                Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => break,
+                _ if fs::read_link(&link).is_ok_and(|to| to == below) => return Some(link),
+                _ => {}
+            }
+        }
+        None
+    };
+    (directory.as_os_str().len() > DIRECTORY).then(link).flatten().unwrap_or(directory)
 }
 
 /// The name of the directory of the peer `name`. Encodes what cannot be part of a file name.
@@ -43,17 +75,18 @@ pub(super) fn of_peer(name: &str) -> String {
 /// Where the directories of this process are: cargo's `tmp`, or the machine's directory for temporary files.
 pub(crate) fn base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
-    BASE.get_or_init(|| {
-        let temporary = std::env::temp_dir();
-        // Fails for a relative path without a working directory.
-        let temporary = || std::path::absolute(&temporary).unwrap_or(temporary);
-        cargo::target_dir(&name::own_path()).and_then(|target| writable(target.join("tmp"))).unwrap_or_else(temporary)
-    })
+    BASE.get_or_init(|| cargo::output_dir().and_then(|target| writable(target.join("tmp"))).unwrap_or_else(temporary))
+}
+
+fn temporary() -> PathBuf {
+    let temporary = std::env::temp_dir();
+    // Fails for a relative path without a working directory.
+    std::path::absolute(&temporary).unwrap_or(temporary)
 }
 
 /// Returns the directory if it is writable. Makes it if it is missing, as cargo does.
 fn writable(folder: PathBuf) -> Option<PathBuf> {
-    let _ = fs::create_dir(&folder);
+    let _ = fs::create_dir_all(&folder);
     rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).is_ok().then_some(folder)
 }
 
@@ -73,12 +106,15 @@ mod tests {
         let (one, two) = (fresh(Some("a::b")), fresh(Some("a::b")));
         assert_ne!(one, two);
         let name = one.file_name().unwrap().to_str().unwrap();
-        assert!(name.starts_with(&format!("peer_runtime-a-b-{}-", std::process::id())), "{name}");
+        assert!(
+            name.split_once(&format!("-{}-", std::process::id()))
+                .is_some_and(|(owner, _)| "peer_runtime-a-b".starts_with(owner)),
+            "{name}"
+        );
     }
 
     #[test]
     fn a_test_executable_of_cargo_is_found_to_be_one() {
-        // Cargo marks the target directories that it creates itself.
         assert!(base().ends_with("tmp"), "{}", base().display());
         assert_eq!(cargo::target_dir(Path::new("/usr/bin/store")), None);
         assert_eq!(writable(PathBuf::from("/proc/self/none")), None);

@@ -223,6 +223,9 @@ pub fn barrier(name: &str) -> Barrier {
 /// [`restart`](crate::Peer::restart), and is removed or kept with the scope's. A node on another machine, or of another
 /// user, makes one of its own, which is never removed.
 ///
+/// The path leaves room for a Unix socket with a name of 20 bytes. For that, the name of the test is cut, a very long
+/// target directory is not used, and a node with a long name gets the path of a symbolic link to its directory.
+///
 /// # Errors
 /// The directory cannot be made; `is_noscope` on a thread that belongs to no test, after the end of the scope, and in a
 /// node that has not entered.
@@ -235,7 +238,7 @@ pub fn barrier(name: &str) -> Barrier {
 /// # Ok(()) }
 /// ```
 pub fn priv_dir() -> Result<PathBuf, Error> {
-    checked("priv_dir")?.resources().priv_dir.make()
+    checked("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
 }
 
 /// Leases a free port until the current scope ends: no other call on this machine, in any process or node, returns it.

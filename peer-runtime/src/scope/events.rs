@@ -82,6 +82,10 @@ impl Adopter for Scope {
         self.resources().priv_dir.make_for(name)
     }
 
+    fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error> {
+        self.make_dir(name).map(crate::resources::shortened)
+    }
+
     fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check("starting a peer"))?;

@@ -94,10 +94,9 @@ fn it_is_removed_after_a_test_that_passes() {
         assert!(!directory.exists(), "{}", directory.display());
         assert!(!ran.text().contains("directory: "), "{}", ran.text());
         // It was in the target directory, and was named after its test.
-        let name = format!("it-place-directories-{test}-{}-1", reported_once(&ran, "pid"));
-        let at = std::env::current_exe().unwrap();
-        let target = at.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists()).unwrap();
-        assert_eq!(directory, target.join("tmp").join(name));
+        assert_named(&directory, test, &reported_once(&ran, "pid"));
+        let tmp = Path::new(env!("CARGO_TARGET_TMPDIR"));
+        assert!(directory.parent() == Some(tmp) || tmp.as_os_str().len() > 64, "{}", directory.display());
     }
 }
 
@@ -124,7 +123,7 @@ fn it_is_kept_on_request() {
     says(&ran.stderr, &[&format!("[peer] `place::directories::driven_passes`: kept directory: {directory}\n")]);
     assert_eq!(std::fs::read_to_string(format!("{directory}/logs/db-1")).unwrap(), "a line\n");
     std::fs::remove_dir_all(directory).unwrap();
-    for value in ["0", ""] {
+    for value in ["0", "", "False", "off"] {
         assert!(!Path::new(&reported_once(&keeping(value), "directory")).exists());
     }
 }
@@ -206,8 +205,7 @@ async fn größe_測試() -> peer::Result {
     let node = ct_peer!({ own_dir: true, connection: Connection::Tcp(0) }).await?;
     assert!(node.name().starts_with("it-place-directories-größe_測試-"), "{}", node.name());
     let directory = peer::priv_dir()?;
-    let name = directory.file_name().and_then(|name| name.to_str()).unwrap();
-    assert!(name.starts_with("it-place-directories-größe_測試-"), "{name}");
+    assert_named(&directory, "größe_測試", &std::process::id().to_string());
     for _ in 0..2 {
         assert_eq!(node.call(own_name, ()).await?, node.node());
         assert!(directory.join(node.name()).is_dir());
@@ -223,4 +221,29 @@ async fn größe_測試() -> peer::Result {
 #[remote]
 fn own_name() -> String {
     peer::node::name()
+}
+
+/// The name of the test may be cut only if the path is long.
+fn assert_named(directory: &Path, test: &str, pid: &str) {
+    let (path, _) = directory.to_str().unwrap().rsplit_once(&format!("-{pid}-")).unwrap();
+    let whole = format!("{}/it-place-directories-{test}", directory.parent().unwrap().display());
+    assert!(whole == path || whole.starts_with(path) && path.len() >= 64, "{path}");
+}
+
+const SOCKET: &str = "twenty-bytes-of.sock";
+
+#[remote]
+fn listen() {
+    std::mem::forget(std::os::unix::net::UnixListener::bind(peer::priv_dir().unwrap().join(SOCKET)).unwrap());
+}
+
+#[peer_test(nodes = 2)]
+async fn a_unix_socket_fits_into_the_directories_of_a_test_with_a_long_name(nodes: Nodes) -> peer::Result {
+    std::os::unix::net::UnixListener::bind(peer::priv_dir()?.join(SOCKET))?;
+    for node in &nodes {
+        node.call(listen, ()).await?;
+        std::os::unix::net::UnixStream::connect(node.priv_dir()?.join(SOCKET))?;
+        assert!(peer::priv_dir()?.join(node.name()).join(SOCKET).exists());
+    }
+    Ok(())
 }

@@ -22,7 +22,7 @@ async fn each_peer_works_in_its_own_directory_over_restarts() -> peer::Result {
         for peer in [&one, &other] {
             let own = peer::priv_dir()?.join(peer.name());
             assert_eq!(peer.call(folder, ()).await?, own);
-            assert_eq!(peer.call(priv_dir, ()).await?, own);
+            assert_eq!(peer.call(priv_dir, ()).await?.canonicalize()?, own);
             assert_eq!(mode(&own), 0o700);
             says(peer.options(), &["own_dir: true", &format!("current_dir: {own:?}")]);
             peer.call(write, ("data".to_owned(), peer.name().to_owned())).await?;
@@ -69,15 +69,15 @@ async fn of_its_peer() -> (PathBuf, String) {
 async fn a_node_has_a_part_of_the_directory_of_its_test(nodes: Nodes) -> peer::Result {
     for node in &nodes {
         // The first node asks for its directory before the test asks for its own.
-        let own = node.call(priv_dir, ()).await?;
+        let own = node.call(priv_dir, ()).await?.canonicalize()?;
         assert_eq!(own, peer::priv_dir()?.join(node.name()));
         assert_eq!(mode(&own), 0o700);
         assert_eq!(node.call(folder, ()).await?, std::env::current_dir()?);
         node.restart().await?;
         // A peer of the node gets a part of that directory, even if the restarted node has not asked for its own.
         let (below, name) = node.call(of_its_peer, ()).await?;
-        assert_eq!(below, own.join(name));
-        assert_eq!(node.call(priv_dir, ()).await?, own);
+        assert_eq!(below.canonicalize()?, own.join(name));
+        assert_eq!(node.call(priv_dir, ()).await?.canonicalize()?, own);
     }
     Ok(())
 }
