@@ -82,7 +82,7 @@ fn output_that_was_shown_live_is_in_the_bundle_too() {
 #[test]
 fn a_junit_report_links_the_page() {
     let folder = Folder::new();
-    let (dumps, report) = (folder.path("dumps"), folder.path("junit.xml"));
+    let (dumps, report) = (folder.path("dumps"), folder.path("new/directory/junit.xml"));
     let mut command = command(executable("suite_main"));
     command.args(["--ignored", "--exact", "cases::fails_by_assertion", "--junit"]).arg(&report);
     // A summary that cannot be written changes nothing.

@@ -16,6 +16,7 @@ mod results;
 mod rounds;
 mod runners;
 mod runs;
+mod skips;
 mod slots;
 mod suite;
 #[path = "../it/support/process.rs"]

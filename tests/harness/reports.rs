@@ -196,8 +196,8 @@ fn a_failed_hook_is_reported_with_its_directory() {
 
 #[test]
 fn an_unwritable_report_ends_the_run_before_it_starts() {
-    let ran = ran(&["--junit", "/nowhere/report.xml"]).failed();
-    ran.says(&["[peer] cannot write --junit /nowhere/report.xml: "]);
+    let ran = ran(&["--junit", "/dev/null/report.xml"]).failed();
+    ran.says(&["[peer] cannot write --junit /dev/null/report.xml: "]);
     assert_eq!(ran.stdout, "");
 }
 

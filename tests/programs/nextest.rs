@@ -194,3 +194,13 @@ async fn nothing_survives_the_end_of_nextest() {
     // Needs a budget of its own, since this exclusive test holds all slots.
     run(survival.env("XDG_RUNTIME_DIR", folder.path(""))).passed().says(&["test result: ok. 1 passed"]);
 }
+
+#[peer_test(timetrap = "off")]
+async fn under_nextest_a_skip_shows_its_reason_and_fails_on_request() {
+    let mut nextest =
+        nextest(&["--run-ignored=all", "--no-fail-fast", "cases::skips_itself"], &["harness", "suite_main"]);
+    let ran = run(&mut nextest).passed();
+    let line = "[peer] `cases::skips_itself` skipped: there is no tun device here\n";
+    assert_eq!(ran.stderr.matches(line).count(), 2, "{}", ran.text());
+    run(nextest.env("PEER_FAIL_ON_SKIP", "1")).says(&["0 passed, 2 failed", "forbids this skip: there is no tun"]);
+}

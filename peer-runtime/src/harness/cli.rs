@@ -82,7 +82,8 @@ fn passes() -> Result<bool, (Vec<String>, u8)> {
         shuffle: arguments.has("--shuffle") || arguments.has("--shuffle-seed"),
         seed: seed.unwrap_or_else(|| UnwrapErr(SysRng).random::<u64>()),
         seeded: seed.is_some(),
-        factor: factor.unwrap_or(1),
+        factor: factor.map_or(1.0, f64::from),
+        fail_fast: false,
         filtered: all - tests.len(),
     };
     let guard = ExitGuard::arm(sink.clone());

@@ -29,6 +29,7 @@ mod reporter;
 mod running;
 #[cfg(feature = "harness")]
 mod settings;
+mod skips;
 #[cfg(feature = "harness")]
 mod terminal;
 

@@ -14,8 +14,9 @@ use crate::truncate;
 ///
 /// It unwinds like a panic, without a message. Call it on the thread of the test, or in a task whose panic the test
 /// passes on with [`resume_unwind`]. Elsewhere it has no effect, and the report of a failed test says so. A skip does
-/// not change the exit status. If an init skips, everything below it is skipped. Stock libtest cannot skip: there the
-/// test passes, and its output has the reason. A reason longer than 64 KiB loses its middle.
+/// not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If an init skips, everything below
+/// it is skipped. Stock libtest and nextest cannot skip: there the test passes, and a line on standard error has the
+/// reason. A reason longer than 64 KiB loses its middle.
 ///
 /// ```no_run
 /// use peer::prelude::*;

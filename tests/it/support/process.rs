@@ -74,7 +74,14 @@ pub(crate) fn command(program: impl AsRef<Path>) -> Command {
 
 /// Removes settings that are meant for the harness of this test, not for the command.
 pub(crate) fn without_harness(command: &mut Command) -> &mut Command {
-    for name in ["PEER_BOOT_DEBUG", "RUST_TEST_NOCAPTURE", "RUST_TEST_THREADS", "RUST_TEST_SHUFFLE"] {
+    for name in [
+        "PEER_BOOT_DEBUG",
+        "PEER_FAIL_ON_SKIP",
+        "GITHUB_STEP_SUMMARY",
+        "RUST_TEST_NOCAPTURE",
+        "RUST_TEST_THREADS",
+        "RUST_TEST_SHUFFLE",
+    ] {
         command.env_remove(name);
     }
     // The command gets its own budget of nodes. In a shared one it could wait for slots that this test holds.

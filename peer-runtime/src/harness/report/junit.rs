@@ -32,6 +32,7 @@ impl JUnit {
         let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
         // The path is made absolute, because a test may change the current directory.
         let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(cannot)?;
+        target.parent().map_or(Ok(()), fs::create_dir_all).map_err(cannot)?;
         let mut suite = TestSuite::new(text(&name::of_program(&name::own_path())));
         suite.disabled = None;
         suite.set_time(Duration::ZERO);

@@ -9,10 +9,11 @@ use std::io::{self, IsTerminal};
 use super::plain;
 use super::render::notes;
 use super::render::palette::Palette;
-use super::render::result::{round, skip_reason};
+use super::render::result::round;
+use super::skips;
 use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
-use crate::harness::outcome::{Fault, Verdict};
+use crate::harness::outcome::Fault;
 use crate::harness::settings;
 use crate::scope::Line;
 use crate::timeouts::debugged;
@@ -84,9 +85,7 @@ impl Libtest {
                 &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.attempt),
             );
         }
-        if let (Verdict::Ignored(_), Some(why)) = (&finished.verdict, skip_reason(&finished.verdict)) {
-            print(Palette::Plain, &format!("skipped: {why}"));
-        }
+        skips::announce(finished);
         let fault = finished.decisive().and_then(|attempt| attempt.fault.as_ref());
         let is_panic = fault.is_some_and(|fault| fault.panic_message().is_some());
         let expects_panic = finished.test.is_some_and(|test| test.should_panic != ShouldPanic::No);

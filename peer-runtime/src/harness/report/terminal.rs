@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::render::palette::Palette;
 use super::settings::{Format, ReportSettings};
+use crate::setting;
 
 pub(super) struct Terminal {
     out: Box<dyn Write + Send>,
@@ -28,7 +29,8 @@ impl Terminal {
             Some(path) => {
                 let name = format!("--logfile {}", path.display());
                 // The file is created before the run, so that an error stops the run before any test starts.
-                (File::create(path).map_err(|error| format!("cannot write {name}: {error}"))?, name)
+                let file = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| File::create(path));
+                (file.map_err(|error| format!("cannot write {name}: {error}"))?, name)
             }
             None => (unlocked(io::stdout())?, "standard output".to_owned()),
         };
@@ -37,7 +39,7 @@ impl Terminal {
             Palette::colored_if(settings.color.unwrap_or_else(|| AutoStream::choice(file) != ColorChoice::Never))
         };
         let (out_palette, err_palette) = (palette(&out), palette(&err));
-        let draws = settings.format == Format::Pretty && !settings.live && std::env::var_os("CI").is_none();
+        let draws = settings.format == Format::Pretty && !settings.live && !setting::is_on("CI");
         // It hides itself if standard error is not a terminal.
         let bar = if draws { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {

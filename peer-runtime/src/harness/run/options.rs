@@ -18,6 +18,8 @@ pub(crate) struct Options {
     /// Whether the user chose the seed. Then it overrides the seeds of groups.
     pub(crate) seeded: bool,
     /// Multiplies every time limit.
-    pub(crate) factor: u32,
+    pub(crate) factor: f64,
+    /// Whether no further test starts after a failure.
+    pub(crate) fail_fast: bool,
     pub(crate) filtered: usize,
 }

@@ -29,6 +29,10 @@ impl<'a> Results<'a> {
         self.counted.lock().1.contains(&test.path())
     }
 
+    pub(super) fn has_failure(&self) -> bool {
+        self.counted.lock().0.failed > 0
+    }
+
     /// Returns the summary of a run of this many tests.
     pub(super) fn end(self, tests: usize, interrupted: bool, took: Duration) -> Summary {
         let (summary, with_result) = self.counted.into_inner();

@@ -94,7 +94,13 @@ impl Scheduler<'_> {
 
     /// Multiplies a time limit by the factor of this run.
     fn limit(&self, limit: Duration) -> Duration {
-        limit.saturating_mul(self.options.factor)
+        let scaled = Duration::try_from_secs_f64(limit.as_secs_f64() * self.options.factor);
+        scaled.ok().filter(|_| limit != Duration::MAX).unwrap_or(Duration::MAX)
+    }
+
+    /// Whether a failure keeps further tests from starting.
+    fn has_failed_fast(&self) -> bool {
+        self.options.fail_fast && self.results.has_failure()
     }
 
     /// Whether any test of a group would run. Otherwise its hooks do not run either.
@@ -138,7 +144,7 @@ impl Scheduler<'_> {
 
     /// Reserves the slots of a group with a `weight`, and of everything below it.
     fn reserve(&self, branch: &Branch, limiter: &Limiter) -> Option<Limiter> {
-        if self.cancel.is_interrupted() {
+        if self.cancel.is_interrupted() || self.has_failed_fast() {
             return None;
         }
         let (Some(weight), Some(init)) = (branch.group.weight, branch.init) else { return Some(limiter.clone()) };
@@ -250,7 +256,7 @@ impl Scheduler<'_> {
                 };
                 // A peer may have crashed during the wait for slots.
                 broken = broken.or_else(|| self.crash(branch, context, scope.as_deref_mut(), tally));
-                let failed = match (item, &broken, permit) {
+                let failed = match (item, &broken, permit.filter(|_| !self.has_failed_fast())) {
                     (Item::Test(test), _, _) if self.is_ignored(test) => {
                         tally.lock().count(&self.results.skip(test, &Verdict::ignored(test)));
                         None
@@ -276,7 +282,7 @@ impl Scheduler<'_> {
                         let spawned = !is_inline && thread::Builder::new().spawn_scoped(threads, run.clone()).is_ok();
                         (!spawned && run().fails()).then(|| test.path())
                     }
-                    // The run was interrupted.
+                    // The run was interrupted, or has failed fast.
                     (Item::Test(_), None, None) => None,
                     (Item::Group(inner), ..) => {
                         let nested = match &broken {
@@ -337,7 +343,7 @@ impl Scheduler<'_> {
         let _registered = running::register(&name);
         let mut around = context.surroundings.clone();
         around.limit = test.timetrap.map_or(around.limit, |limit| self.limit(limit));
-        let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted();
+        let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
         let mut total = Verdict::Passed;
         for round in 1..=test.repeat.rounds {
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, |number| {

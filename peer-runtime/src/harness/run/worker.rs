@@ -18,9 +18,13 @@ use crate::harness::outcome::{Fault, PanicFault, Peers};
 use crate::io_thread;
 use crate::panic::{self, Skip};
 use crate::scope::{self, Scope, Show};
+use crate::setting;
 use crate::stacks::OwnThread;
 use crate::threads;
 use crate::timeouts::{self, BLOCKED_INTERRUPTED, BLOCKED_TEST, BLOCKED_TIMED_OUT, Deadline, PLACE, STOPPED_TEST};
+
+/// Turns skips into failures.
+const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
 /// The result of a job.
 pub(super) type JobResult = Result<Option<Value>, Fault>;
@@ -196,7 +200,14 @@ impl Worker {
         if result.is_err() {
             self.stop.notify_one();
         }
-        result
+        match result {
+            // A skip in cleanup leaves out no test.
+            Err(Fault::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
+                self.scope.panics().take_skip();
+                Err(Fault::Returned(BodyError::Other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
+            }
+            result => result,
+        }
     }
 
     /// Says where the newest job is. It blocks its thread, or waits in a future.

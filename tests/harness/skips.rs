@@ -1,0 +1,35 @@
+//! A skip is visible, and `PEER_FAIL_ON_SKIP` turns it into a failure. `tests/programs` checks the same under nextest.
+
+use crate::suite::{executable, suite};
+use crate::support::{command, run};
+
+#[test]
+fn a_skip_shows_its_reason_and_fails_on_request() {
+    let (stock, tun) = (std::env::current_exe().unwrap(), "there is no tun device here");
+    for (exe, test, why) in [
+        (&stock, "cases::skips_itself", tun),
+        (&stock, "rounds::skips_once", "not twice"),
+        (&executable("suite_main"), "cases::skips_itself", tun),
+    ] {
+        let with = |value| run(command(exe).args(["--ignored", "--exact", test]).env("PEER_FAIL_ON_SKIP", value));
+        with("No").passed().says(&[why]);
+        let failed = with("1").failed();
+        failed.says(&[&format!("PEER_FAIL_ON_SKIP forbids this skip: {why}")]);
+        assert!(!failed.text().contains("had no effect"), "{}", failed.text());
+    }
+}
+
+#[test]
+fn skips_of_inits_and_ranks_fail_on_request() {
+    for filter in ["inits::skips", "everywhere::skip"] {
+        run(&mut suite("suite_groups", &[filter, "--include-ignored"])).passed();
+        run(suite("suite_groups", &[filter, "--include-ignored"]).env("PEER_FAIL_ON_SKIP", "1"))
+            .failed()
+            .says(&["forbids this skip"]);
+    }
+}
+
+#[test]
+fn an_ignored_test_is_no_skip() {
+    run(suite("suite_main", &["cases::skips_itself"]).env("PEER_FAIL_ON_SKIP", "1")).passed().says(&["1 ignored"]);
+}
