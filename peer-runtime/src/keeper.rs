@@ -5,11 +5,13 @@
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{PidfdFlags, Signal};
 
+use crate::panic;
 use crate::sys::{self, Start};
 use crate::timeouts::{RUNNER_GONE, RUNNER_INTERRUPTED, UNLIMITED};
 use crate::tree;
@@ -51,8 +53,12 @@ fn begin(start: &Start) -> io::Result<()> {
     let origin_fd = origin_fd.map_err(with("pidfd_open"))?;
     let nice = raise_priority().map_err(with("getpriority"))?;
     let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, nice);
-    // Fails if the origin has ended.
-    let _ = run(&mut supervisor, &origin_fd, origin.as_raw_nonzero().get().unsigned_abs());
+    let origin = origin.as_raw_nonzero().get().unsigned_abs();
+    let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &origin_fd, origin)));
+    if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
+        // Fails if the origin has ended.
+        let _ = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() });
+    }
     supervisor.end_all();
     Ok(())
 }
@@ -141,6 +147,6 @@ fn wait(mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
     let limit = Timespec::try_from(limit).ok();
     match poll(&mut polls, limit.as_ref()) {
         Ok(_) | Err(rustix::io::Errno::INTR) => Ok(polls.iter().map(|fd| !fd.revents().is_empty()).collect()),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(io::Error::other(format!("poll: {error}"))),
     }
 }

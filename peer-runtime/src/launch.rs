@@ -13,7 +13,7 @@ mod placement;
 mod program;
 
 #[cfg(feature = "hosts")]
-pub(crate) use host::{EXECUTABLE, Executable, NEEDS, connector};
+pub(crate) use host::{EXECUTABLE, Executable, NEEDS, NOT_REMOVED, connector};
 pub(crate) use placement::{PLACEMENT, is_placed, place};
 #[cfg(feature = "test")]
 pub(crate) use placement::{fault, machines};

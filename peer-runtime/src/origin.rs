@@ -39,6 +39,7 @@ pub use erlang::Eval;
 pub(crate) use handle::{Adopter, AfterRestart, Handle};
 #[cfg(feature = "harness")]
 pub(crate) use history::Activity;
+pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line_wait::{LinePattern, LineWait};
 pub use output::Line;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use crate::timeouts::{Deadline, KEEPER_ANSWER};
+use crate::wire::keeper::Spawn;
 
 mod descriptors;
 mod handle;
@@ -38,24 +39,39 @@ static REQUESTS: Semaphore = Semaphore::const_new(16);
 /// Spawns a process. `name` is the name of a peer; the error is `AddrInUse` if the name is taken. Call it on the I/O
 /// thread.
 pub(crate) async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
+    spawn_as(request, name, false).await
+}
+
+/// Spawns a *guard*: a process that removes what it has created elsewhere, such as a container, when it gets SIGTERM.
+/// When the origin ends, the keeper sends that signal and waits for the guard.
+pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
+    spawn_as(request, None, true).await
+}
+
+async fn spawn_as(request: SpawnRequest, name: Option<&str>, is_guard: bool) -> io::Result<Spawned> {
     // It is never closed.
     let _permit = REQUESTS.acquire().await.map_err(io::Error::other)?;
     let keeper = Keeper::current()?;
-    match spawn_by(&keeper, &request, name).await {
+    match spawn_by(&keeper, &request, name, is_guard).await {
         // The keeper died during the request, and all its children with it: tries again with a new keeper.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe || keeper.is_lost() => {
             keeper.until_lost().await;
-            spawn_by(&Keeper::current()?, &request, name).await
+            spawn_by(&Keeper::current()?, &request, name, is_guard).await
         }
         spawned => spawned,
     }
 }
 
-async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
+async fn spawn_by(
+    keeper: &Arc<Keeper>,
+    request: &SpawnRequest,
+    name: Option<&str>,
+    is_guard: bool,
+) -> io::Result<Spawned> {
     let (theirs, (stdin, frames, console)) = descriptors::make(request)?;
     let tag = keeper.free_tag();
     let process = tokio::select! {
-        spawned = keeper.spawn(request.to_wire(tag, name), theirs) => spawned?,
+        spawned = keeper.spawn(Spawn { is_guard, ..request.to_wire(tag, name) }, theirs) => spawned?,
         // If the keeper spawns the process later, it is killed.
         () = Deadline::after(KEEPER_ANSWER).passed() => return Err(keeper.socket.silent()),
     };

@@ -149,8 +149,8 @@ pub(crate) const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) const COPY_KEPT: Duration = Duration::from_secs(60 * 60);
 /// How long a process waits at its end for its connections to other hosts.
 pub(crate) const LEFT: Duration = Duration::from_secs(2);
-/// How long the keeper waits at its end for the commands that remove containers and jobs.
-pub(crate) const UNDO: Duration = Duration::from_secs(20);
+/// How long the keeper waits at its end for the guards of containers, pods and jobs. A guard gives up earlier.
+pub(crate) const GUARDS: Duration = Duration::from_secs(90);
 /// Erlang distribution: from the first attempt to connect to a node until both sides have proved that they know the
 /// cookie. OTP has the same limit.
 #[cfg(feature = "erlang")]

@@ -5,8 +5,10 @@ use std::process::{Command, Stdio};
 use peer::prelude::*;
 
 use crate::installed::installed;
+use crate::kills::{self, Origin};
+use crate::machine::wrap;
 use crate::support::*;
-use crate::survivors::{pass, with_word};
+use crate::survivors::drive;
 use crate::{placed, same};
 
 /// An image without a file.
@@ -61,13 +63,21 @@ fn containers(filter: &str) -> String {
     String::from_utf8(listed.unwrap().stdout).unwrap()
 }
 
+/// Runs a command of Docker that must succeed, and returns its output.
+pub(crate) fn docker(args: &[&str]) -> String {
+    run(command("docker").args(args)).passed().stdout.trim().to_owned()
+}
+
+/// An argument that labels containers, and a function that lists them.
+fn labelled() -> (String, impl Fn() -> String) {
+    let label = format!("label={}", peer::random_name("case"));
+    (format!("--{label}"), move || containers(&label))
+}
+
 #[remote]
 fn allocate(bytes: usize) -> usize {
     std::hint::black_box(vec![1_u8; bytes]).len()
 }
-
-/// How many origins start at once.
-const AT_ONCE: usize = 2;
 
 /// A container that no peer has started.
 struct Bystander(String);
@@ -88,53 +98,6 @@ impl Bystander {
 impl Drop for Bystander {
     fn drop(&mut self) {
         let _ = Command::new("docker").args(["rm", "--force", &self.0]).output();
-    }
-}
-
-/// The origin that is killed: starts a node, and pauses its container.
-#[peer_test(timetrap = "off")]
-#[ignore = "run by the tests of containers"]
-async fn driven() -> peer::Result {
-    let label = format!("--label={}", variable("HOSTS_LABEL"));
-    let _peer = ct_peer!({ on: Host::docker(variable("HOSTS_IMAGE")).args(["--network=none", &label]) }).await?;
-    if variable("HOSTS_PAUSES") == "true" {
-        let containers = containers(&format!("label={}", variable("HOSTS_LABEL")));
-        assert!(Command::new("docker").args(["pause", containers.trim()]).status()?.success());
-    }
-    std::future::pending().await
-}
-
-/// Ends a container at a random time of its start, or its origin, or the client between them. Waits until the container
-/// is gone.
-async fn kill_at_random(image: String, label: String) -> peer::Result {
-    let pauses = rand::random_ratio(1, 4);
-    let mut command = Command::new(std::env::current_exe()?);
-    command.args(["--ignored", "--exact", "docker::driven"]).stdout(Stdio::null()).stderr(Stdio::null());
-    command.env("HOSTS_IMAGE", image).env("HOSTS_LABEL", &label).env("HOSTS_PAUSES", pauses.to_string());
-    let mut origin = without_harness(&mut command).spawn()?;
-    pass(Duration::from_millis(rand::random_range(0..1500))).await;
-    match rand::random_range(0..4) {
-        0 => {
-            // By the daemon, if there is one yet.
-            let name = containers(&format!("label={label}"));
-            let _ = Command::new("docker").args(["stop", "--time=0", name.trim()]).output()?;
-        }
-        1 => {
-            let word = format!("--label={label}");
-            with_word(&word).into_iter().for_each(|client| signal("KILL", client));
-        }
-        _ => {}
-    }
-    origin.kill()?;
-    origin.wait()?;
-    Ok(peer::eventually(DEADLINE, async || none(&label)).await?)
-}
-
-/// Fails if there is a container with this label.
-fn none(label: &str) -> Result<(), String> {
-    match containers(&format!("label={label}")) {
-        none if none.is_empty() => Ok(()),
-        left => Err(left),
     }
 }
 
@@ -186,27 +149,49 @@ mod in_docker {
         placed::all_is_the_same(&image.name(), |command| command);
     }
 
-    /// `HOSTS_ROUNDS=1000` runs as many cells.
-    #[peer_test(timetrap = "off")]
+    #[peer_test(timetrap = "5m")]
     async fn no_container_survives_an_origin_that_is_killed_while_it_starts_one(image: &Image) -> peer::Result {
-        let (bystander, label) = (Bystander::start(&image.tag), format!("cells-{}", rand::random::<u64>()));
-        let rounds = std::env::var("HOSTS_ROUNDS").map_or(8, |rounds| rounds.parse().unwrap());
-        for round in 0..rounds / AT_ONCE {
-            let kill = |at| tokio::spawn(kill_at_random(image.tag.clone(), format!("{label}={round}.{at}")));
-            let killed: Vec<_> = (0..AT_ONCE).map(kill).collect();
-            for killed in killed {
-                killed.await??;
-            }
-        }
-        // No event says that the daemon creates none any more.
-        pass(Duration::from_secs(3)).await;
-        none(&label)?;
+        let (bystander, (label, list)) = (Bystander::start(&image.tag), labelled());
+        kills::nothing_remains(&image.name(), &["--network=none", &label], |command| command, list).await?;
         assert!(bystander.is_there());
         Ok(())
     }
 
+    #[peer_test(timetrap = "3m")]
+    async fn a_paused_or_stopped_container_with_a_name_of_the_user_is_removed(image: &Image) -> peer::Result {
+        let ((label, list), name) = (labelled(), peer::random_name("mine"));
+        for (action, kills_client) in [("pause", false), ("pause", true), ("kill", false)] {
+            let args = ["--network=none", &label, "--name", &name];
+            let origin = Origin::spawn(&image.name(), &args, |command| command)?.started();
+            docker(&[action, &name]);
+            if kills_client {
+                assert_eq!(origin.kill_clients("docker"), 1);
+                kills::becomes_empty(&list).await?;
+            }
+            origin.kill();
+            assert_eq!(list(), "", "after `docker {action}`");
+        }
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "3m")]
+    async fn a_failed_removal_is_reported(image: &Image) -> peer::Result {
+        let path = wrap("docker", "test $1 != rm || export DOCKER_HOST=unix://$0.missing")?;
+        let (label, list) = labelled();
+        let args = ["--network=none", "--rm=false", &label];
+        let passed = run(drive("failures::driven", &image.name(), &args).env("PATH", &path));
+        let killed = Origin::spawn(&image.name(), &args, |command| command.env("PATH", &path))?.started().kill();
+        let left: Vec<_> = list().lines().map(|name| docker(&["rm", "--force", name])).collect();
+        // The newest container comes first.
+        assert_eq!(left.len(), 2);
+        for (ran, name) in [killed, passed.passed()].iter().zip(left) {
+            ran.says(&[&format!("cannot remove container {name}: "), ".missing", "run `docker rm --force --volumes "]);
+        }
+        Ok(())
+    }
+
     #[end_per_group]
-    async fn nothing_is_left() {
-        assert_eq!(containers("label=peer"), "");
+    async fn nothing_is_left(image: &Image) {
+        assert_eq!(containers(&format!("ancestor={}", image.tag)), "");
     }
 }

@@ -7,9 +7,11 @@ use peer::prelude::*;
 
 use crate::failures::{FAILED, INFRASTRUCTURE, fails};
 use crate::installed::{installed, installed_by};
+use crate::kills;
+use crate::machine::{needs_root, wrap_in};
 use crate::placed;
 use crate::support::*;
-use crate::survivors::{drive, kill_origins};
+use crate::survivors::drive;
 
 const INSTALL: &str = "install etcd, kubernetes-server, kubernetes-node and kubernetes-client from conda-forge";
 const BUSYBOX: &str = "image: 'localhost/busybox:1'";
@@ -28,9 +30,7 @@ impl Cluster {
         {
             installed(program, package);
         }
-        if !rustix::process::geteuid().is_root() {
-            peer::skip("only root may start a kubelet");
-        }
+        needs_root("start a kubelet");
         let cluster = Self { folder: priv_dir()? };
         ct_peer!({
             program: concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts/kubernetes"),
@@ -57,7 +57,11 @@ impl Cluster {
 
     /// Makes `kubectl` in the path of a command talk to this cluster.
     fn configure<'a>(&self, command: &'a mut Command) -> &'a mut Command {
-        command.env("PATH", format!("{}/bin:{}", self.folder.display(), variable("PATH")))
+        command.env("PATH", self.path())
+    }
+
+    fn path(&self) -> String {
+        format!("{}/bin:{}", self.folder.display(), variable("PATH"))
     }
 
     fn kubectl(&self, args: &[&str]) -> String {
@@ -100,11 +104,21 @@ mod in_kubernetes {
         Ok(())
     }
 
-    /// `HOSTS_ROUNDS=1000` runs as many rounds. The end of the group looks for pods.
-    #[peer_test(timetrap = "off", weight = 4)]
+    #[peer_test(timetrap = "5m", weight = 4)]
     async fn origins_are_killed_while_they_start_a_pod(cluster: &Cluster) -> peer::Result {
-        let template = cluster.template("namespace: lab", BUSYBOX)?;
-        kill_origins(&template, &[], Duration::from_secs(3), |command| cluster.configure(command)).await
+        let template = cluster.template("namespace: lab, labels: {case: killed}", BUSYBOX)?;
+        let pods = || cluster.kubectl(&["get", "pods", "--namespace=lab", "--selector=case=killed", "--output=name"]);
+        kills::nothing_remains(&template, &[], |command| cluster.configure(command), pods).await
+    }
+
+    #[peer_test(weight = 4)]
+    async fn a_failed_deletion_is_reported(cluster: &Cluster) -> peer::Result {
+        let path = wrap_in(&cluster.path(), "kubectl", r#"test $1 != delete || set -- "$@" --context=expired"#)?;
+        let template = cluster.template("labels: {case: stays}", BUSYBOX)?;
+        let ran = run(drive("failures::driven", &template, &[]).env("PATH", path));
+        says(cluster.kubectl(&["delete", "pods", "--selector=case=stays", "--now", "--wait=false"]), &["deleted"]);
+        ran.passed().says(&["cannot remove pod peer-", "expired", "run `kubectl delete pod --namespace=default peer-"]);
+        Ok(())
     }
 
     #[peer_test(weight = 4)]

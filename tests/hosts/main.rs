@@ -10,7 +10,10 @@ mod failures;
 #[path = "../programs/installed.rs"]
 #[allow(dead_code, reason = "other targets use the rest of it")]
 mod installed;
+mod keeper;
+mod kills;
 mod kubectl;
+mod machine;
 mod placed;
 mod podman;
 mod prefix;

@@ -37,6 +37,8 @@ async fn each_host_behind_ssh_adds_slots() {
     };
     let here = slots("", &[]);
     assert_eq!(slots("ssh:a,b,a", &[]), 2 * here);
+    assert_eq!(slots(" SSH: a, Ssh:a,A,Here", &[]), 3 * here);
+    assert_eq!([slots(" ", &[]), slots("Off", &[])], [here, here]);
     assert_eq!(slots("docker:a,b", &[]), here);
     assert_eq!(slots("ssh:a,b", &["--jobs=3"]), 3);
 }

@@ -1,14 +1,13 @@
 //! Nodes in containers of a real Podman. The image is empty.
 
-use std::process::Command;
-
 use peer::prelude::*;
 
 use crate::docker::Image;
 use crate::failures::{FAILED, fails};
 use crate::installed::installed;
+use crate::kills;
 use crate::support::*;
-use crate::survivors::{drive, kill_origins};
+use crate::survivors::drive;
 
 /// Podman's defaults need a unified tree of control groups, and the right to raise limits.
 const ARGS: [&str; 4] = ["--network=none", "--runtime=runc", "--ulimit=nofile=1024", "--ulimit=nproc=4096"];
@@ -34,16 +33,18 @@ mod in_podman {
         fails("podman:localhost:1/none-such", &ARGS, &[FAILED, "check the name of the image"], |command| command);
     }
 
-    /// `HOSTS_ROUNDS=1000` runs as many rounds. The end of the group looks for containers.
-    #[peer_test(timetrap = "off")]
+    #[peer_test(timetrap = "5m")]
     async fn origins_are_killed_while_they_start_a_container(image: &Image) -> peer::Result {
-        kill_origins(&image.name(), &ARGS, Duration::from_secs(1), |command| command).await
+        let label = format!("label={}", peer::random_name("case"));
+        let flag = format!("--{label}");
+        let list = || run(command("podman").args(["ps", "--all", "--quiet", "--filter", &label])).passed().stdout;
+        kills::nothing_remains(&image.name(), &[&ARGS[..], &[&flag]].concat(), |command| command, list).await
     }
 
     #[end_per_group]
     async fn no_container_is_left(image: &Image) -> peer::Result {
         let containers = async || {
-            let mut command = Command::new("podman");
+            let mut command = command("podman");
             let listed = command.args(["ps", "--all", "--external"]).output().unwrap();
             assert!(listed.status.success(), "{listed:?}");
             let listed = String::from_utf8(listed.stdout).unwrap();

@@ -5,7 +5,7 @@ use peer::prelude::*;
 use crate::same;
 
 /// Runs the relay in an environment with a cache of its own.
-fn here() -> peer::Result<Host> {
+pub(crate) fn here() -> peer::Result<Host> {
     let cache = format!("XDG_CACHE_HOME={}", peer::priv_dir()?.display());
     Ok(Host::command(("env", [cache])))
 }

@@ -27,7 +27,7 @@ fn variable(name: String) -> Option<String> {
 
 #[remote]
 fn directory() -> (PathBuf, PathBuf) {
-    (std::env::current_dir().unwrap(), priv_dir().unwrap())
+    (std::env::current_dir().unwrap(), priv_dir().unwrap().canonicalize().unwrap())
 }
 
 #[remote]

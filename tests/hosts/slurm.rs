@@ -3,14 +3,16 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use peer::prelude::*;
 
 use crate::installed::installed;
+use crate::kills::{self, Origin};
+use crate::machine::needs_root;
+use crate::machine::wrap;
 use crate::placed;
 use crate::support::*;
-use crate::survivors::{drive, kill_origins};
+use crate::survivors::drive;
 
 pub(crate) struct Slurm {
     configuration: PathBuf,
@@ -22,9 +24,7 @@ impl Slurm {
         let [munged, slurmctld, slurmd] = [("munged", "munge"), ("slurmctld", "slurmctld"), ("slurmd", "slurmd")]
             .map(|(name, of)| installed(name, of));
         installed("srun", "slurm-client");
-        if !rustix::process::geteuid().is_root() {
-            peer::skip("only root may start the daemons of Slurm");
-        }
+        needs_root("start the daemons of Slurm");
         let folder = peer::priv_dir()?;
         let at = |name: &str| folder.join(name).display().to_string();
         fs::write(at("key"), [7; 1024])?;
@@ -74,6 +74,12 @@ impl Slurm {
         Ok(Self { configuration })
     }
 
+    /// The names of the jobs with this comment.
+    fn jobs(&self, comment: &str) -> String {
+        let listed = run(command("squeue").arg("--format=%k %j").env("SLURM_CONF", self.configuration())).passed();
+        listed.stdout.lines().filter_map(|line| line.strip_prefix(comment)).collect()
+    }
+
     pub(crate) fn configuration(&self) -> &Path {
         &self.configuration
     }
@@ -111,20 +117,17 @@ mod in_slurm {
         Ok(())
     }
 
-    /// `HOSTS_ROUNDS=1000` runs as many rounds.
-    #[peer_test(timetrap = "off")]
+    #[peer_test(timetrap = "5m")]
     async fn no_job_survives_an_origin_that_is_killed_while_it_starts_one(slurm: &Slurm) -> peer::Result {
-        let jobs = || {
-            let listed = Command::new("squeue").arg("--noheader").env("SLURM_CONF", slurm.configuration()).output();
-            String::from_utf8(listed.unwrap().stdout).unwrap()
-        };
-        let within = Duration::from_millis(400);
-        kill_origins("srun", &["--quiet"], within, |command| command.env("SLURM_CONF", slurm.configuration())).await?;
-        peer::eventually(DEADLINE, async || match &*jobs() {
-            "" => Ok(()),
-            left => Err(left.to_owned()),
-        })
-        .await?;
+        let (args, jobs) = (["--quiet", "--comment=killed"], || slurm.jobs("killed"));
+        kills::nothing_remains("srun", &args, |command| command.env("SLURM_CONF", slurm.configuration()), jobs).await
+    }
+
+    #[peer_test]
+    async fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
+        let path = wrap("scancel", "set -- --none-such")?;
+        let origin = Origin::spawn("srun", &[], |it| it.env("SLURM_CONF", slurm.configuration()).env("PATH", &path))?;
+        origin.started().kill().says(&["cannot remove job peer-", "--none-such", "run `scancel --name=peer-"]);
         Ok(())
     }
 

@@ -105,7 +105,7 @@ mod behind_ssh {
         Ok(())
     }
 
-    #[peer_test(timetrap = "off")]
+    #[peer_test(timetrap = "5m")]
     async fn nothing_survives(sshd: &Sshd) -> peer::Result {
         survivors::nothing_survives(&["hu", "hd"].map(|user| sshd.parts(user)), &survivors::ENDS).await
     }

@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use peer::prelude::*;
 
 use crate::installed::installed;
+use crate::machine::needs_root;
 
 /// Runs the server in a mount namespace, where the users exist and `/run` is empty.
 const IN_NAMESPACE: &str = "set -e
@@ -62,9 +63,7 @@ impl Sshd {
 
     fn start_at(address: &str, cable: Option<String>) -> peer::Result<Self> {
         let program = installed("sshd", "openssh-server");
-        if !rustix::process::geteuid().is_root() {
-            peer::skip("only root may start a server with users of its own");
-        }
+        needs_root("start a server with users of its own");
         let folder = std::env::temp_dir().join(peer::random_name("sshd"));
         fs::create_dir(&folder)?;
         fs::set_permissions(&folder, Permissions::from_mode(0o755))?;

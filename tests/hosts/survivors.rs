@@ -55,7 +55,7 @@ pub(crate) fn start_children(number: String) {
 }
 
 /// The processes whose command line has this word.
-pub(crate) fn with_word(word: &str) -> Vec<u32> {
+fn with_word(word: &str) -> Vec<u32> {
     let has = |pid: &u32| {
         let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         line.split(|byte| *byte == 0).any(|found| found == word.as_bytes())
@@ -79,37 +79,13 @@ pub(crate) fn drive(test: &str, host: &str, args: &[&str]) -> Command {
     select(command(std::env::current_exe().unwrap()), test, host, args)
 }
 
-/// Starts origins that use a host, and kills each at a random time `within` its start. `HOSTS_ROUNDS` sets how many.
-pub(crate) async fn kill_origins(
-    host: &str,
-    args: &[&str],
-    within: Duration,
-    set: impl Fn(&mut Command) -> &mut Command,
-) -> peer::Result {
-    for _ in 0..std::env::var("HOSTS_ROUNDS").map_or(Ok(8), |rounds| rounds.parse())? {
-        let mut command = select(Command::new(std::env::current_exe()?), "same::driven::all_works", host, args);
-        let mut origin = set(without_harness(&mut command)).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        pass(within.mul_f64(rand::random())).await;
-        origin.kill()?;
-        origin.wait()?;
-    }
-    // No event says that nothing more is being created.
-    pass(Duration::from_secs(3)).await;
-    Ok(())
-}
-
-/// Lets time pass, where the time is the point of the test.
-pub(crate) async fn pass(time: Duration) {
-    let _ = tokio::time::timeout(time, std::future::pending::<()>()).await; // It always times out.
-}
-
-fn select(mut command: Command, test: &str, host: &str, args: &[&str]) -> Command {
+pub(crate) fn select(mut command: Command, test: &str, host: &str, args: &[&str]) -> Command {
     command.args(["--ignored", "--exact", test]).env("HOSTS_HOST", host).env("HOSTS_ARGS", args.join("\n"));
     command
 }
 
 /// The origin of a cell: starts the node, and its children.
-#[peer_test(timetrap = "off", crashes = "ignore")]
+#[peer_test(timetrap = "5m", crashes = "ignore")]
 #[ignore = "run by the tests of survivors"]
 async fn driven() -> peer::Result {
     let peer = ct_peer!({ on: host_of_variables()? }).await?;
@@ -148,7 +124,7 @@ async fn run_cell(parts: &[String], end: End) -> peer::Result<Duration> {
     Ok(gone.map_err(|error| format!("{end:?} on {}: {error}", parts[0]))?)
 }
 
-fn kill(pid: u32, signal: Native) {
+pub(crate) fn kill(pid: u32, signal: Native) {
     let _ = kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal); // Fails if it has ended.
 }
 
@@ -179,8 +155,9 @@ fn end_it(end: End, origin: &mut Child, number: &str) {
 /// Runs each of `ends` on each of the hosts or, with `HOSTS_ROUNDS`, as many random cells.
 pub(crate) async fn nothing_survives(hosts: &[Vec<String>], ends: &[End]) -> peer::Result {
     let all: Vec<_> = hosts.iter().flat_map(|host| ends.iter().map(move |end| (host, *end))).collect();
+    let mut random = crate::kills::seeded();
     let cells = match std::env::var("HOSTS_ROUNDS") {
-        Ok(rounds) => (0..rounds.parse()?).map(|_| all[rand::rng().random_range(0..all.len())]).collect(),
+        Ok(rounds) => (0..rounds.parse()?).map(|_| all[random.random_range(0..all.len())]).collect(),
         Err(_) => all,
     };
     // Of the same user, and nothing that a node has started.

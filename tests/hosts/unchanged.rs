@@ -206,6 +206,8 @@ mod barriers {
     async fn hold_all(nodes: Nodes) -> peer::Result {
         let mut met = tokio::task::JoinSet::new();
         nodes.iter().for_each(|node| drop(met.spawn(node.call(meet, ()))));
+        let early = tokio::time::timeout(Duration::from_millis(500), met.join_next()).await;
+        assert!(early.is_err(), "a node has passed before the test arrived: {early:?}");
         peer::barrier("met").await?;
         while let Some(met) = met.join_next().await {
             met??;

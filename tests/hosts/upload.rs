@@ -6,14 +6,13 @@ use std::path::PathBuf;
 use peer::prelude::*;
 
 use crate::installed::installed;
+use crate::machine::needs_root;
 use crate::same;
 use crate::support::*;
 
 /// A host with an empty cache. `script` changes the host, and runs `"$@"`.
 fn host(script: &str) -> peer::Result<Host> {
-    if !rustix::process::geteuid().is_root() {
-        peer::skip("only root may change mounts");
-    }
+    needs_root("change mounts");
     let script = format!("cd \"$0\"; export XDG_CACHE_HOME=\"$0/a cache\"; {script}");
     Ok(Host::command(("unshare", ["--mount", "sh", "-ec", &script])).args([priv_dir()?]))
 }

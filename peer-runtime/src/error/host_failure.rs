@@ -101,7 +101,6 @@ const SAID: &[Known] = &[
     (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
     (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
     // kubectl
-    (&["kubectl: not found", "kubectl: command not found"], "install `kubectl` on this machine", false),
     (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
     (
         &["the pod has ended", "completed pod", "container not found"],
@@ -134,10 +133,13 @@ impl HostFailure {
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
+        let shell_says = |text| self.said.contains(&format!(" {}: {text}", self.launcher));
+        if matches!(self.fault, HostFault::NotExecuted(io::ErrorKind::NotFound, _))
+            || ["not found", "command not found"].into_iter().any(shell_says)
+        {
+            return Some(format!("install `{}` on this machine", self.launcher));
+        }
         match (&self.fault, self.known()) {
-            (HostFault::NotExecuted(io::ErrorKind::NotFound, _), _) => {
-                Some(format!("install `{}` on this machine", self.launcher))
-            }
             (HostFault::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
                 Some(match cargo::build_command(Path::new(program)) {
                     Some(command) => format!("build it here first: `{command}`"),

@@ -44,6 +44,10 @@ impl Stay {
         match *self {}
     }
 
+    pub(crate) async fn try_leave(self) -> Result<(), String> {
+        match self {}
+    }
+
     pub(crate) async fn leave(self) {
         match self {}
     }

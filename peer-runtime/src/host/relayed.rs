@@ -4,6 +4,7 @@ mod connection;
 mod directory;
 mod files;
 mod greeting;
+mod launcher;
 mod portable;
 mod programs;
 mod registry;

@@ -10,22 +10,21 @@ use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions};
 
 mod pausing;
-mod undo;
 
 use super::origin_socket::{Descriptors, OriginSocket};
 use super::spawn;
 use crate::sys::{self, SignalFd};
-use crate::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNDO, UNLIMITED};
+use crate::timeouts::{Deadline, GUARDS, LEAVE, LOOK_AGAIN, UNLIMITED};
 use crate::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use crate::wire::process_tag::ProcessTag;
-use undo::Undos;
 
 /// The most children to reap, or searches to repeat, before the keeper handles other events.
 const AT_ONCE: usize = 1000;
 
 struct Child {
     pid: u32,
+    is_guard: bool,
     /// Set when the child has ended: the kill of its descendants, and when it begins.
     ending: Option<(SubtreeKill, Deadline)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
@@ -45,8 +44,8 @@ pub(super) struct Supervisor {
     search: Search,
     children: HashMap<ProcessTag, Child>,
     tags: HashMap<u32, ProcessTag>,
-    /// The commands that undo children, if they are killed.
-    undos: Undos,
+    /// The guards that clean up at the end of the keeper. Their processes do not count as orphans.
+    spared: HashSet<ProcessTag>,
     /// The tags of the orphans. Until an orphan is reaped, its pid is not reused.
     inherited: HashMap<u32, Option<ProcessTag>>,
 }
@@ -60,7 +59,7 @@ impl Supervisor {
             search: Search::new(),
             children: HashMap::new(),
             tags: HashMap::new(),
-            undos: Undos::default(),
+            spared: HashSet::new(),
             inherited: HashMap::new(),
         }
     }
@@ -77,10 +76,16 @@ impl Supervisor {
             None => Err(SpawnFailure { step: Step::Fork, errno: Errno::MFILE.raw_os_error() }),
         };
         let outcome = spawned.map(|(name, pid)| {
-            let child = Child { pid, ending: None, pausing: None, paused: HashSet::new(), _name: name };
+            let child = Child {
+                pid,
+                is_guard: spawn.is_guard,
+                ending: None,
+                pausing: None,
+                paused: HashSet::new(),
+                _name: name,
+            };
             self.children.insert(spawn.tag, child);
             self.tags.insert(pid, spawn.tag);
-            self.undos.keep(spawn);
             pid
         });
         self.socket.send(&FromKeeper::Spawned { tag: spawn.tag, outcome })
@@ -146,13 +151,6 @@ impl Supervisor {
     }
 
     fn exited(&mut self, tag: ProcessTag, pid: u32, exit: Exit) -> io::Result<()> {
-        if let Some(leaked) = self.undos.ended(tag, pid) {
-            self.reap(pid);
-            return self.socket.send(&event(tag, ProcessEvent::Gone { leaked }));
-        }
-        if matches!(exit, Exit::Status(_)) {
-            self.undos.forget(tag);
-        }
         // After an exit with a status, descendants get time to notice it and to exit, too.
         let grace = if matches!(exit, Exit::Status(_)) { LEAVE } else { Duration::ZERO };
         let alone = self.inherited_from(Some(tag)).is_empty();
@@ -211,10 +209,7 @@ impl Supervisor {
     }
 
     fn is_gone(&mut self, tag: ProcessTag, leaked: Vec<LeakedProcess>) -> io::Result<()> {
-        match self.undos.begin(tag, leaked, &self.signals, self.nice) {
-            Ok(pid) => drop(self.tags.insert(pid, tag)),
-            Err(leaked) => self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?,
-        }
+        self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
             // Kills orphans without a known tag, which descend from some child. Takes only one step: a process that
             // cannot be killed must not block the keeper.
@@ -234,8 +229,7 @@ impl Supervisor {
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
-        let mut inherited = self.search.own_children();
-        inherited.retain(|pid| !self.tags.contains_key(pid));
+        let inherited = self.orphans();
         // The newest orphans are the most likely to have running processes in their groups.
         for pid in inherited.into_iter().rev() {
             let group = tree::pid(pid).ok().and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
@@ -249,11 +243,19 @@ impl Supervisor {
         }
     }
 
+    fn orphans(&self) -> Vec<u32> {
+        let mut orphans = self.search.own_children();
+        orphans.retain(|pid| !self.tags.contains_key(pid));
+        if !self.spared.is_empty() {
+            orphans.retain(|pid| tree::tag(*pid).is_none_or(|tag| !self.spared.contains(&tag)));
+        }
+        orphans
+    }
+
     /// The orphans with `tag`, or all orphans.
     fn inherited_from(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
         for _ in 0..AT_ONCE {
-            let mut from = self.search.own_children();
-            from.retain(|pid| !self.tags.contains_key(pid));
+            let mut from = self.orphans();
             let all = from.len();
             // Reaps first, since it is cheap: a process that keeps forking leaves many ended ones here.
             from.retain(|pid| !self.reap(*pid));
@@ -290,20 +292,36 @@ impl Supervisor {
         Vec::new()
     }
 
+    /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
     pub(super) fn end_all(&mut self) {
         // Without its tag, a child counts as an orphan.
-        self.tags.clear();
+        self.tags.retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
+        if !self.tags.is_empty() {
+            self.spared = self.tags.values().copied().collect();
+            self.tags.keys().for_each(|guard| signal(*guard, Signal::TERM));
+            self.kill_orphans();
+            self.wait_for_guards();
+            self.tags.clear();
+            self.spared.clear();
+        }
+        self.kill_orphans();
+    }
+
+    fn kill_orphans(&mut self) {
         SubtreeKill::new(None).finish(|| {
             self.stop_groups(None);
             self.find(|supervisor| supervisor.inherited_from(None))
         });
-        let undone = self.undos.tags();
-        let begin = |tag| self.undos.begin(tag, Vec::new(), &self.signals, self.nice).ok();
-        let mut running: Vec<u32> = undone.into_iter().filter_map(begin).collect();
-        let deadline = Deadline::after(UNDO);
-        while !running.is_empty() && !deadline.left().is_zero() {
-            running.retain(|pid| !self.reap(*pid));
-            let _ = poll(&mut [], Timespec::try_from(LOOK_AGAIN).ok().as_ref());
+    }
+
+    fn wait_for_guards(&mut self) {
+        let deadline = Deadline::after(GUARDS);
+        while !self.tags.is_empty() && !deadline.left().is_zero() {
+            match sys::next_ended() {
+                Some((pid, _)) => drop(self.reap(pid)),
+                // An error only shortens the pause.
+                None => drop(poll(&mut [], Timespec::try_from(LOOK_AGAIN).ok().as_ref())),
+            }
         }
     }
 

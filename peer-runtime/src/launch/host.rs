@@ -17,10 +17,8 @@ pub(crate) const NEEDS: &str = "peer needs a file for ";
 /// The name of the copy of this executable.
 pub(crate) const EXECUTABLE: &str = "node";
 
-/// Removes a container. Repeats that for two seconds if there is none: a command that was killed may still create it.
-const REMOVE: &str = r#"for _ in 1 2 3 4 5 6 7 8; do "$0" rm --force "$1" | grep -q "$1" && exit; sleep 0.25; done"#;
-/// Cancels a job, in the same way.
-const CANCEL: &str = r#"for _ in 1 2 3 4; do scancel --name="$0"; sleep 0.25; done"#;
+/// The beginning of the line in which a guard reports a failed removal.
+pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
 
 /// The executable that runs on the host: this one.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +31,7 @@ pub(crate) struct Executable<'a> {
 /// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
     let (mut program, mut args) = (host.program(), host.args.clone());
-    let mut undo: Vec<OsString> = Vec::new();
+    let mut guard = None;
     // No other host has this name. It is also that in the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
     let mut add = |more: &[&str]| args.extend(more.iter().map(OsString::from));
@@ -51,40 +49,49 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             let mount = [OsStr::new(&mount), executable.folder.as_os_str(), OsStr::new("\"")];
             let variable = format!("{LIBRARY_PATH}={PORTABLE}");
             let label = format!("--label=peer={peer}");
-            let before =
-                ["run", "--interactive", "--rm", "--log-driver=none", &label, "--name", &name, "--hostname", &name];
+            let id = format!("--label=peer.host={name}");
+            let before = [
+                "run",
+                "--interactive",
+                "--rm",
+                "--log-driver=none",
+                &label,
+                &id,
+                "--name",
+                &name,
+                "--hostname",
+                &name,
+            ];
             args.splice(0..0, before.iter().map(OsString::from));
             args.extend(["--mount".into(), mount.iter().copied().collect(), "--env".into(), variable.into()]);
             args.extend([format!("--entrypoint={PORTABLE}/{EXECUTABLE}").into(), image.clone(), RELAY.into()]);
-            undo = vec!["sh".into(), "-c".into(), REMOVE.into(), host.program().into(), name.into()];
+            guard = Some((include_str!("host/container.sh"), program));
         }
         Launcher::Srun => {
             // Without `--unbuffered`, it passes on whole lines only.
             // In an allocation, the first step would take all processors without `--overlap`.
             add(&["--unbuffered", "--nodes=1", "--ntasks=1", "--overlap", "--job-name", &name]);
             add(&["sh", "-c", &script(executable)]);
-            undo = vec!["sh".into(), "-c".into(), CANCEL.into(), name.into()];
+            guard = Some((include_str!("host/job.sh"), program));
         }
         Launcher::Kubectl(pod) => {
             args.splice(0..0, ["exec".into(), "--stdin".into()]);
             args.extend([pod.clone(), "--".into(), "sh".into(), "-c".into(), script(executable).into()]);
         }
         Launcher::PodTemplate(template) => {
-            // The keeper deletes the pod from another directory, and the paths of the user may be relative.
-            let directory = std::env::current_dir().unwrap_or_default();
-            let command = |script: &str| {
-                let shell = ["-c", include_str!("host/pod.sh"), "sh"].map(OsString::from);
-                [&shell[..], &[(&directory).into(), (&name).into(), template.clone(), script.into()], &host.args]
-                    .concat()
-            };
-            program = OsStr::new("sh");
-            args = command(&script(executable));
-            undo = [vec![program.into()], command("")].concat();
+            args.insert(0, script(executable).into());
+            guard = Some((include_str!("host/pod.sh"), template));
         }
         Launcher::Command(command) => {
             args.splice(0..0, command.args.iter().cloned());
             args.extend(["sh".into(), "-c".into(), script(executable).into()]);
         }
+    }
+    if let Some((script, first)) = guard {
+        let script = [include_str!("host/guard.sh"), script].concat();
+        let shell = ["-c", &script, "sh", &std::process::id().to_string(), &name].map(OsString::from);
+        args.splice(0..0, shell.into_iter().chain([first.to_owned()]));
+        program = OsStr::new("sh");
     }
     SpawnRequest {
         program: program.into(),
@@ -93,7 +100,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         env: Vec::new(),
         current_dir: None,
         output: Output::Separate,
-        undo,
+        undo: Vec::new(),
     }
 }
 
@@ -118,12 +125,13 @@ mod tests {
     fn line(host: &Host) -> (String, Vec<String>) {
         let request = connector(host, Executable { folder: Path::new("/t/suite"), build: 7 }, "db-1");
         let text = |words: &[OsString]| words.iter().map(|word| word.to_str().unwrap().to_owned()).collect::<Vec<_>>();
-        let name = text(&request.undo).last().cloned().unwrap_or_default();
-        let args = text(&request.args).into_iter().map(|word| match word {
+        let mut args = text(&request.args);
+        let name = if host.is_per_peer() { args.drain(..6).nth(4).unwrap() } else { String::new() };
+        let args = args.into_iter().map(|word| match word {
             word if word.contains(NEEDS) => word[..word.find("cache=$").unwrap()].to_owned() + "SCRIPT",
             word => word.replace(&name, if name.is_empty() { "" } else { "NAME" }),
         });
-        (request.program.display().to_string(), args.collect())
+        (host.program().display().to_string(), args.collect())
     }
 
     #[test]
@@ -137,14 +145,14 @@ mod tests {
             (
                 Host::docker("debian").args(["--network=lab"]),
                 "docker",
-                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name|NAME|--hostname|NAME|--network=lab|--mount|\
+                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--label=peer.host=NAME|--name|NAME|--hostname|NAME|--network=lab|--mount|\
                  type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
                  --entrypoint=/peer-portable/node|debian|--peer-relay=1",
             ),
             (
                 Host::podman("debian"),
                 "podman",
-                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name|NAME|--hostname|NAME|--mount|\
+                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--label=peer.host=NAME|--name|NAME|--hostname|NAME|--mount|\
                  type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
                  --entrypoint=/peer-portable/node|debian|--peer-relay=1",
             ),

@@ -9,12 +9,13 @@ use rand::rngs::SysRng;
 
 use crate::error::Error;
 use crate::options::{Host, Launcher, StartOptions, hosts};
+use crate::setting;
 
 /// The variable with the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
 
-static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| match std::env::var(PLACEMENT) {
-    Ok(list) if !list.is_empty() => hosts(&list).map(spread).map_err(|error| error.to_string()),
+static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| match setting::text(PLACEMENT) {
+    Some(list) if !setting::is_off(&list) => hosts(&list).map(spread).map_err(|error| error.to_string()),
     _ => Ok(Vec::new()),
 });
 

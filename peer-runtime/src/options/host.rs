@@ -29,6 +29,7 @@ use super::Exec;
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[must_use = "a host has no effect until it is the option `on` of a peer"]
 pub struct Host {
     pub(crate) launcher: Launcher,
     /// The arguments of the user for the launcher, before those of `peer`.
@@ -94,6 +95,8 @@ impl Host {
     /// A pod of Kubernetes. `pod` is the name of a running pod, which its peers share, or a *template*: the path of a
     /// manifest that ends with `.yaml`, `.yml` or `.json`. From a template, each peer gets a new pod until its test ends.
     ///
+    /// Only the extension decides: `Host::kubectl("manifests/db")` names a pod, even if that file exists.
+    ///
     /// The image needs `sh` and the usual commands, such as `head`. BusyBox is enough.
     pub fn kubectl(pod: impl Into<OsString>) -> Self {
         let pod = pod.into();
@@ -141,8 +144,8 @@ pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
     let mut hosts = Vec::new();
     for item in list.split(',').map(str::trim) {
         let (of, name) = match item.split_once(':') {
-            Some((of, name)) if KINDS.contains(&of) => (of, name),
-            None if KINDS.contains(&item) => (item, ""),
+            Some((of, name)) if is_kind(of) => (of, name),
+            None if is_kind(item) => (item, ""),
             _ => (kind, item),
         };
         hosts.push(format!("{of}:{name}").parse()?);
@@ -151,7 +154,9 @@ pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
     Ok(hosts)
 }
 
-const KINDS: [&str; 6] = ["here", "ssh", "docker", "podman", "srun", "kubectl"];
+fn is_kind(word: &str) -> bool {
+    ["here", "ssh", "docker", "podman", "srun", "kubectl"].iter().any(|kind| kind.eq_ignore_ascii_case(word.trim()))
+}
 
 /// The error of a text that names no [`Host`].
 ///
@@ -169,12 +174,14 @@ pub struct InvalidHost(String);
 ///
 /// ```
 /// assert_eq!("ssh:db1".parse(), Ok(peer::Host::ssh("db1")));
+/// assert_eq!("SSH:Db1".parse(), Ok(peer::Host::ssh("Db1")));
 /// ```
 impl FromStr for Host {
     type Err = InvalidHost;
 
     fn from_str(text: &str) -> Result<Self, InvalidHost> {
-        match text.split_once(':').unwrap_or((text, "")) {
+        let (kind, name) = text.split_once(':').unwrap_or((text, ""));
+        match (&*kind.trim().to_ascii_lowercase(), name.trim()) {
             ("here", "") => Ok(Self::here()),
             ("srun", "") => Ok(Self::new(Launcher::Srun)),
             ("ssh", name) if !name.is_empty() => Ok(Self::ssh(name)),

@@ -1,5 +1,7 @@
 //! The end of a peer's descendants, and which of them are leaks.
 
+use std::sync::Arc;
+
 use super::shared::PeerShared;
 use crate::leak::Leak;
 use crate::owner::PeerEvent;
@@ -30,8 +32,24 @@ pub(super) async fn reap_descendants(shared: &PeerShared, orderly: bool) {
         if shared.options.erlang.is_some() && HELPERS.iter().any(|helper| command.contains(helper)) {
             continue;
         }
-        let leak = Leak { node: shared.name.to_string(), node_pid: shared.os_pid(), pid, command, ancestors, alive };
-        shared.note(&leak.text());
-        shared.event(PeerEvent::Leaked(leak));
+        let ancestors: String =
+            ancestors.iter().map(|(pid, command)| format!(", below os pid {pid} `{command}`")).collect();
+        let end = if alive { "could not kill it; does another user own it?" } else { "killed" };
+        let node = shared.os_pid();
+        report(shared, format!("leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"));
     }
+}
+
+/// Removes the container, pod or job of a peer that is down. A failure is a leak.
+pub(crate) async fn remove_host(shared: Arc<PeerShared>) {
+    if let Some(stay) = shared.stay()
+        && let Err(failure) = stay.try_leave().await
+    {
+        report(&shared, failure);
+    }
+}
+
+fn report(shared: &PeerShared, text: String) {
+    shared.note(&text);
+    shared.event(PeerEvent::Leaked(Leak { node: shared.name.to_string(), text }));
 }

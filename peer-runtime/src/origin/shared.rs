@@ -311,6 +311,9 @@ impl PeerShared {
 
     /// What explains in one line that the peer went down for `reason`: its last words, and where it was.
     pub(super) fn explanation(&self, reason: &Reason) -> Option<String> {
+        if let Some(error) = self.process.keeper_error() {
+            return Some(format!("the keeper failed: {error}"));
+        }
         #[cfg(feature = "erlang")]
         if let Some(slogan) = self.erlang.slogan() {
             return Some(slogan);

@@ -4,8 +4,8 @@ use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
@@ -39,6 +39,7 @@ pub(crate) struct Process {
     /// Whether the origin has requested to kill it.
     is_to_end: AtomicBool,
     exit: watch::Sender<Option<Reason>>,
+    keeper_error: OnceLock<String>,
     /// How many processes the kernel had killed for lack of memory, when this one was spawned.
     killed_before: u64,
     /// On another host: whether the kernel there has killed this one for that.
@@ -53,9 +54,9 @@ pub(crate) struct Process {
 impl Process {
     pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
         let (exit, gone) = (watch::Sender::new(None), watch::Sender::new(None));
-        let (turn, pausing, is_to_end, ran_out_of_memory) = Default::default();
+        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error) = Default::default();
         let killed_before = if keeper.is_here() { memory::killed() } else { 0 };
-        Self { tag, pid, keeper, is_to_end, exit, killed_before, ran_out_of_memory, gone, turn, pausing }
+        Self { tag, pid, keeper, is_to_end, exit, keeper_error, killed_before, ran_out_of_memory, gone, turn, pausing }
     }
 
     /// Whether it runs on this machine, so that its pid means something here.
@@ -84,6 +85,11 @@ impl Process {
     /// Records what its host reports about that.
     pub(crate) fn host_ran_out_of_memory(&self) {
         self.ran_out_of_memory.store(true, Ordering::Release);
+    }
+
+    /// The error of its keeper, if the process ended because the keeper failed.
+    pub(crate) fn keeper_error(&self) -> Option<&str> {
+        self.keeper_error.get().map(String::as_str)
     }
 
     /// Whether a signal has stopped it.
@@ -160,6 +166,10 @@ impl Process {
                 Exit::Signal(signal) => Reason::Killed(signal),
             }))),
             ProcessEvent::Gone { leaked } => drop(self.gone.send_replace(Some(leaked))),
+            ProcessEvent::KeeperFailed(why) => {
+                self.keeper_error.get_or_init(|| why);
+                self.lost(Reason::KeeperLost);
+            }
             ProcessEvent::Paused { turn, errno } => {
                 if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
                     // The caller may have given up.

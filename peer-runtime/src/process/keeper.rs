@@ -186,7 +186,7 @@ impl Keeper {
             match message {
                 FromKeeper::Spawned { tag, outcome: Ok(pid) } => self.spawned(tag, pid),
                 FromKeeper::Spawned { tag, outcome: Err(why) } => self.refused(tag, spawn_error(why)),
-                FromKeeper::Unable { why } => drop(self.unable.set(why)), // The first reason stays.
+                FromKeeper::Unable { why } => self.failed(why),
                 FromKeeper::Process { tag, event } => {
                     let process = self.running(tag);
                     if matches!(event, ProcessEvent::Gone { .. }) {
@@ -196,6 +196,17 @@ impl Keeper {
                         process.happened(event);
                     }
                 }
+            }
+        }
+    }
+
+    fn failed(&self, why: String) {
+        let why = self.unable.get_or_init(|| why);
+        for entry in self.entries.lock().iter().flat_map(HashMap::values) {
+            if let Entry::Running(process) = entry
+                && !process.has_ended()
+            {
+                process.happened(ProcessEvent::KeeperFailed(why.clone()));
             }
         }
     }

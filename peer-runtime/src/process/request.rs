@@ -33,7 +33,6 @@ pub(crate) struct SpawnRequest {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) output: Output,
-    /// The command that ends what the process has started elsewhere. It runs if the process is killed. Empty for most.
     pub(crate) undo: Vec<OsString>,
 }
 
@@ -68,7 +67,7 @@ impl SpawnRequest {
             args: args.map(bytes).collect(),
             env,
             directory_matters: self.current_dir.is_some(),
-            undo: self.undo.iter().map(|word| bytes(word)).collect(),
+            is_guard: false,
         }
     }
 }

@@ -326,8 +326,8 @@ async fn all_gone(peers: &[Peer]) {
 
 /// Ends the hosts that were made for these peers, all at once. Peers that still run need theirs.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
-    let stays = peers.filter_map(|peer| peer.shared().stay());
-    let leaving: Vec<_> = stays.map(|stay| io_thread::spawn(stay.leave())).collect();
+    let elsewhere = peers.map(|peer| peer.shared()).filter(|peer| peer.stay().is_some());
+    let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(origin::remove_host(peer))).collect();
     for left in leaving {
         let _ = left.await; // A task that panicked has left nothing to wait for.
     }

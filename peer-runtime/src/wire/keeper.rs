@@ -54,8 +54,8 @@ pub(crate) struct Spawn {
     pub(crate) env: Vec<Vec<u8>>,
     /// The user chose the directory, so it is an error if the process cannot enter it.
     pub(crate) directory_matters: bool,
-    /// The command to run if the process is killed: it ends what the process has started elsewhere. Empty for most.
-    pub(crate) undo: Vec<Vec<u8>>,
+    /// On SIGTERM, the process removes what it has created elsewhere. The keeper lets it finish before it ends.
+    pub(crate) is_guard: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ pub(crate) enum FromKeeper {
         tag: ProcessTag,
         event: ProcessEvent,
     },
-    /// The process cannot be a keeper; `why` is the kernel's reason. Its last message.
+    /// The keeper cannot start, or cannot continue. Its last message.
     Unable {
         why: String,
     },
@@ -84,6 +84,8 @@ pub(crate) enum ProcessEvent {
     Gone { leaked: Vec<LeakedProcess> },
     /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped or continued.
     Paused { turn: u32, errno: Option<i32> },
+    /// Its keeper has failed with this error, and kills it. Takes the place of `Exited`.
+    KeeperFailed(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,13 +7,14 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::files::Files;
-use super::greeting::{self, Greeted, Said};
+use super::greeting::{self, Greeted};
+use super::launcher::LauncherProcess;
 use super::programs::Programs;
 use super::trunk::{self, Trunk, TrunkEnd};
 use crate::error::{HostFailure, HostFault};
@@ -25,7 +26,7 @@ use crate::mutex::Mutex;
 use crate::options::{EnvValue, Host};
 use crate::process::{Output, Process, ProcessKeeper, SpawnRequest, Spawned};
 use crate::reason::Reason;
-use crate::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED};
+use crate::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
 use crate::wire::frame::Stream;
 use crate::wire::keeper::{ProcessEvent, ProcessRequest};
 use crate::wire::process_tag::ProcessTag;
@@ -54,9 +55,10 @@ enum State {
 pub(crate) struct HostConnection {
     host: Host,
     trunk: Arc<Trunk>,
-    launcher: Arc<Process>,
+    launcher: LauncherProcess,
     hello: RelayHello,
-    said: Said,
+    /// Whether `finish` waits for the last words of the launcher.
+    is_finishing: AtomicBool,
     programs: Programs,
     files: Files,
     next: AtomicU64,
@@ -66,14 +68,14 @@ pub(crate) struct HostConnection {
 
 impl HostConnection {
     pub(super) async fn start(host: &Host, peer: &str) -> Result<Arc<Self>, HostFailure> {
-        let Greeted { launcher, hello, input, output, stream, said } = greeting::greet(host, peer).await?;
+        let Greeted { launcher, hello, input, output, stream } = greeting::greet(host, peer).await?;
         let trunk = Arc::new(Trunk::new());
         let connection = Arc::new(Self {
             host: host.clone(),
             trunk,
             launcher,
             hello,
-            said,
+            is_finishing: AtomicBool::new(false),
             programs: Programs::default(),
             files: Files::default(),
             next: AtomicU64::new(1),
@@ -99,13 +101,14 @@ impl HostConnection {
         upkeep.abort();
         let ended = match end {
             TrunkEnd::Silent => None,
-            TrunkEnd::Closed => tokio::select! {
-                ended = self.launcher.ended() => Some(ended),
-                () = Deadline::after(KILLED).passed() => None,
-            },
+            // A guard ends only after the removal of its host.
+            TrunkEnd::Closed => self.launcher.ended_within(if self.host.is_per_peer() { LEAVE } else { KILLED }).await,
         };
-        self.launcher.kill();
-        let why = match (end, self.said.text().lines().last(), ended) {
+        self.launcher.end();
+        if !self.is_finishing.load(Ordering::Acquire) {
+            self.launcher.stop_listening();
+        }
+        let why = match (end, self.launcher.said.text().lines().last(), ended) {
             (TrunkEnd::Silent, ..) => format!("no heartbeat for {}", timeouts::display(trunk::silence())),
             (TrunkEnd::Closed, Some(said), _) => said.to_owned(),
             (TrunkEnd::Closed, None, ended) => ended.unwrap_or(Reason::ConnectionClosed).to_string(),
@@ -178,18 +181,25 @@ impl HostConnection {
     pub(super) fn begin_to_finish(&self) -> u32 {
         self.trunk.control(ToRelay::End);
         self.trunk.outbox.finish();
-        self.launcher.pid
+        self.launcher.pid()
     }
 
-    /// Ends the relay, and everything below it.
-    pub(super) async fn finish(&self) {
+    /// Ends the relay, and everything below it. The error says why its container, pod or job is still there.
+    pub(super) async fn finish(&self) -> Result<(), String> {
+        self.is_finishing.store(true, Ordering::Release);
         self.begin_to_finish();
-        tokio::select! {
-            _ = self.launcher.ended() => {}
-            () = Deadline::after(KILLED).passed() => self.launcher.kill(),
-        }
-        // The command that removes a container may hang.
-        io_thread::within(Deadline::after(GONE), self.launcher.gone()).await;
+        self.launcher.ended_within(KILLED).await;
+        self.launcher.finish(GONE).await;
+        self.launcher.failed_removal().map_or(Ok(()), Err)
+    }
+
+    /// Ends the relay as [`finish`](Self::finish) does. A failed removal is reported on standard error.
+    pub(super) async fn abandon(&self) {
+        self.begin_to_finish();
+        self.launcher.ended_within(KILLED).await;
+        self.launcher.stop_listening();
+        self.launcher.end();
+        self.launcher.ended_within(GONE).await;
     }
 
     /// Spawns a process there, with pipes to this process. Copies its program first, if cargo has built it here. `name` is

@@ -3,82 +3,32 @@
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use tokio::io::Interest;
 
+use super::launcher::{KEPT, LauncherProcess, Said};
 use super::portable;
 use super::upload::Upload;
 use crate::error::{HostFailure, HostFault};
-use crate::io_thread;
 use crate::launch::{self, Executable, NEEDS};
 use crate::link::reader::Reader;
-use crate::mutex::Mutex;
 use crate::options::Host;
-use crate::process::{self, Process, Spawned};
 use crate::reason::Reason;
 use crate::sys;
-use crate::timeouts::{Deadline, GONE, HOST, KILLED};
+use crate::timeouts::{Deadline, HOST, KILLED};
 use crate::wire::PROTOCOL;
 use crate::wire::frame::{Item, Stream};
 use crate::wire::message;
 use crate::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
 
-/// How much is kept of what a launcher says, in bytes.
-const KEPT: usize = 4 << 10;
-
 /// A relay that has said hello.
 pub(super) struct Greeted {
     /// The program that connects to the host, such as `ssh`.
-    pub(super) launcher: Arc<Process>,
+    pub(super) launcher: LauncherProcess,
     pub(super) hello: RelayHello,
     pub(super) input: OwnedFd,
     pub(super) output: Reader,
     pub(super) stream: Stream,
-    pub(super) said: Said,
-}
-
-/// The last words of the launcher, and of the host's shell.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Said(Arc<Mutex<Vec<u8>>>);
-
-impl Said {
-    fn add(&self, text: &[u8]) {
-        let mut said = self.0.lock();
-        said.extend_from_slice(text);
-        let excess = said.len().saturating_sub(KEPT);
-        said.drain(..excess);
-    }
-
-    pub(super) fn text(&self) -> String {
-        String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
-    }
-
-    async fn listen(self, console: Reader) {
-        let mut buffer = [0; 1024];
-        while let Ok(bytes @ 1..) = console.read(&mut buffer).await {
-            self.add(&buffer[..bytes]);
-            // A launcher that prints without pause must not keep the I/O thread busy.
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
-/// Kills the launcher if the start is dropped.
-struct Abandoned(Option<Arc<Process>>);
-
-impl Abandoned {
-    fn keep(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Abandoned {
-    fn drop(&mut self) {
-        if let Some(launcher) = &self.0 {
-            launcher.kill();
-        }
-    }
 }
 
 /// Starts a relay. `peer` gives its name to a host that is made for it.
@@ -100,14 +50,10 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     };
     let folder = folder.map_err(other)?;
     let request = launch::connector(host, Executable { folder: &folder, build: sys::build_id() }, peer);
-    let spawned = process::spawn(request, None).await;
-    let spawned = spawned.map_err(|error| fail(HostFault::NotExecuted(error.kind(), error.to_string()), &said))?;
-    let Spawned { process: launcher, stdin, frames: Some(frames), console: Some(console) } = spawned else {
-        unreachable!("a launcher has separate outputs");
-    };
-    let abandoned = Abandoned(Some(Arc::clone(&launcher)));
-    let listening = io_thread::spawn(said.clone().listen(Reader::new(console).map_err(other)?));
-    let output = Reader::new(frames).map_err(other)?;
+    let spawned = LauncherProcess::spawn(request, host.is_per_peer()).await;
+    let (launcher, stdin, output) =
+        spawned.map_err(|error| fail(HostFault::NotExecuted(error.kind(), error.to_string()), &said))?;
+    let said = launcher.said.clone();
     let mut stream = Stream::text(LIMIT);
     let greeted = tokio::select! {
         greeted = hear(stdin, &output, &mut stream, &said) => greeted,
@@ -116,23 +62,17 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     let mut fault = match greeted {
         Ok((hello, input)) => {
             // What was said so far explains no later end.
-            said.0.lock().clear();
-            abandoned.keep();
-            return Ok(Greeted { launcher, hello, input, output, stream, said });
+            said.clear();
+            return Ok(Greeted { launcher, hello, input, output, stream });
         }
         Err(fault) => fault,
     };
-    if fault == HostFault::Ended(Reason::ConnectionClosed) {
-        tokio::select! {
-            reason = launcher.ended() => fault = HostFault::Ended(reason),
-            () = Deadline::after(KILLED).passed() => {}
-        }
+    if fault == HostFault::Ended(Reason::ConnectionClosed)
+        && let Some(reason) = launcher.ended_within(KILLED).await
+    {
+        fault = HostFault::Ended(reason);
     }
-    launcher.kill();
-    // The command that removes a container may hang.
-    io_thread::within(Deadline::after(GONE), launcher.gone()).await;
-    // Another process may hold its standard error.
-    io_thread::within(Deadline::after(KILLED), listening).await;
+    launcher.finish(KILLED).await;
     Err(fail(fault, &said))
 }
 

@@ -8,6 +8,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use object::Endianness;
+use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+
 use crate::launch::EXECUTABLE;
 use crate::loader::PORTABLE;
 use crate::name;
@@ -19,9 +23,6 @@ use crate::timeouts::COPY_KEPT;
 
 /// A container may run as any user.
 const MODE: u32 = 0o755;
-
-/// The program header with the path of the loader.
-const PT_INTERP: u32 = 3;
 
 /// The name of the loader in the folder.
 pub(super) const LOADER: &str = "ld.so";
@@ -39,12 +40,14 @@ pub(super) fn copy() -> io::Result<PathBuf> {
     remove_old(&base);
     let unfinished = base.join(name::random_name("new"));
     fs::create_dir(&unfinished)?;
-    let copied = fill(&unfinished);
-    if copied.is_err() || fs::rename(&unfinished, &folder).is_err() {
+    if let Err(error) = fill(&unfinished).and_then(|()| fs::rename(&unfinished, &folder)) {
+        let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
         // Another process may have been faster.
-        let _ = fs::remove_dir_all(&unfinished);
+        if !folder.join(EXECUTABLE).is_file() {
+            return Err(io::Error::new(error.kind(), format!("cannot create `{}`: {error}", folder.display())));
+        }
     }
-    copied.map(|()| folder)
+    Ok(folder)
 }
 
 /// Removes copies that no test has used for a while.
@@ -83,19 +86,17 @@ pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
 /// Makes an executable of 64 bits use the loader in `folder`. Returns the path of the previous loader, or `None` if the
 /// executable has none.
 pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
-    let long = |at: usize| usize::try_from(u64::from_ne_bytes(*elf.get(at..)?.first_chunk()?)).ok();
-    let short = |at: usize| Some(usize::from(u16::from_ne_bytes(*elf.get(at..)?.first_chunk()?)));
-    let (headers, size, count) = (long(32)?, short(54)?, short(56)?);
-    let is_interpreter = |at: &usize| elf.get(*at..).and_then(<[u8]>::first_chunk) == Some(&PT_INTERP.to_ne_bytes());
-    let header = (0..count).filter_map(|index| headers.checked_add(index * size)).find(is_interpreter)?;
-    let (offset_at, length_at) = (header + 8, header + 32);
-    let previous = elf.get(long(offset_at)?..)?.get(..long(length_at)?)?;
-    let previous = OsStr::from_bytes(previous.split(|byte| *byte == 0).next()?).into();
+    let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
+    let endian = file.endian().ok()?;
+    let headers = file.program_headers(endian, &**elf).ok()?;
+    let index = headers.iter().position(|header| header.p_type(endian) == PT_INTERP)?;
+    let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
+    let (table, count, end) = (usize::try_from(file.e_phoff(endian)).ok()?, headers.len(), elf.len());
+    let (headers, _) = object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count).ok()?;
     // The new path may be longer than the previous one, so it goes to the end of the file.
     let path = format!("{folder}/{LOADER}\0");
-    for (at, number) in [(offset_at, elf.len()), (length_at, path.len())] {
-        elf[at..at + 8].copy_from_slice(&(number as u64).to_ne_bytes());
-    }
+    headers[index].p_offset.set(endian, end as u64);
+    headers[index].p_filesz.set(endian, path.len() as u64);
     elf.extend_from_slice(path.as_bytes());
     Some(previous)
 }

@@ -148,19 +148,26 @@ impl Stay {
         self.has_own_dir
     }
 
-    /// Gives up the host that the peer has for itself, if any, and waits until it is gone.
+    /// Removes the host that the peer has for itself, if any, and waits until it is gone.
+    pub(crate) async fn try_leave(self) -> Result<(), String> {
+        match self.take_own_host() {
+            Some(connection) => connection.finish().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Does the same for a peer that no report shows. A failure is printed on standard error.
     pub(crate) async fn leave(self) {
-        if self.key.peer.is_none() {
-            return;
+        if let Some(connection) = self.take_own_host() {
+            connection.abandon().await;
         }
-        let left = {
-            let mut hosts = HOSTS.lock();
-            let at = hosts.iter().position(|(known, _)| *known == self.key);
-            at.map(|at| hosts.swap_remove(at).1)
-        };
-        if let Some(Ok(connection)) = left.as_ref().and_then(|cell| cell.get()) {
-            connection.finish().await;
-        }
+    }
+
+    fn take_own_host(&self) -> Option<Arc<HostConnection>> {
+        self.key.peer.as_ref()?;
+        let mut hosts = HOSTS.lock();
+        let at = hosts.iter().position(|(known, _)| *known == self.key)?;
+        hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()
     }
 
     /// Removes the directory of its test from the host or, with `keeps`, returns where it is: `ssh:db1:/tmp/...`. On this

@@ -206,7 +206,8 @@ impl Relay {
         if exit == Exit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
             self.trunk.control(FromRelay::OutOfMemory { process: id });
         }
-        self.report(id, ProcessEvent::Exited(exit));
+        let failed = process.keeper_error().map(|error| ProcessEvent::KeeperFailed(error.to_owned()));
+        self.report(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
         let leaked = process.gone().await;
         self.processes.lock().remove(&id);
         // All output comes before the last event. This fails if it has all been sent.

@@ -1,48 +1,54 @@
-# Runs on this machine. Creates a pod from a template, runs a script in it, and deletes the pod.
-# The arguments: the working directory, the name of the pod, the template, the script, and the flags of kubectl. With an
-# empty script, it only deletes the pod.
-cd "$1"
-name=$2 template=$3 script=$4
-shift 4
+# shellcheck shell=sh disable=SC2154 # Follows guard.sh, which sets the variables.
+# Creates a pod, and runs a script in it. The arguments: the template, the script, and the flags of kubectl.
+template=$1 script=$2
+shift 2
+created='' previous=''
 
-render() {
-    kubectl patch "$@" --local --filename="$template" --type=merge --output=json \
-        --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"$name\"}}}"
-}
-
-# Tries for a while: the cluster may not answer, and a killed `kubectl create` may still create the pod.
-delete() {
-    for _ in 1 2 3 4 5 6 7 8; do
-        printf %s "$manifest" | kubectl delete "$@" --filename=- --now --wait=false >/dev/null 2>&1 && return
-        sleep 0.25
+clean_up() {
+    for _ in 1 2 3 4; do
+        error=$(printf %s "$manifest" | bounded kubectl delete "$@" --filename=- --now --wait=false --ignore-not-found 2>&1) &&
+            return
+        # A creation that failed has said why.
+        test -n "$created" || return 0
+        sleep 0.5
     done
+    leaked pod "$error" "kubectl delete pod --namespace=${created#* } $name"
 }
 
-if test -z "$script"; then
-    # The template may set the namespace, but it may be gone by now.
-    manifest=$(render "$@") || manifest="{\"apiVersion\": \"v1\", \"kind\": \"Pod\", \"metadata\": {\"name\": \"$name\"}}"
-    delete "$@"
-    exit
-fi
-
-manifest=$(render "$@") || exit
-trap 'delete "$@" --ignore-not-found' EXIT
+manifest=$(kubectl patch "$@" --local --filename="$template" --type=merge --output=json \
+    --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"$name\"}}}") || exit
+# Quoted now, since a trap sees the arguments of the function that it interrupts.
+flags=$(for flag; do printf "'%s' " "$(printf %s "$flag" | sed "s/'/'\\\\''/g")"; done)
+trap 'eval "finish $flags"' EXIT
+# In the foreground, so that SIGTERM lets the creation finish.
 created=$(printf %s "$manifest" | kubectl create "$@" --filename=- --output=jsonpath='{.kind} {.metadata.namespace}') || exit
 test "${created% *}" = Pod || { echo "$template must describe one Pod" >&2; exit 1; }
 set -- "$@" --namespace="${created#* }"
 
+# The container that `kubectl exec` chooses. A pod is `Running` as soon as any of its containers is.
+names='{.metadata.annotations.kubectl\.kubernetes\.io/default-container} {.spec.containers[0].name}'
+names=$(kubectl get pod "$@" "$name" --output=jsonpath="$names") || exit
+names=${names# }
+own=".status.containerStatuses[?(@.name==\"${names%% *}\")].state"
+fields="{$own.running.startedAt}|{$own.terminated.reason}|{.status.phase} {.status..waiting.reason} {.status..waiting.message}"
+fields="$fields {.status.conditions[?(@.reason==\"Unschedulable\")].message}"
+
 # `kubectl wait` would not end for a pod that cannot start.
-reasons='{.status.phase} {.status..waiting.reason} {.status..waiting.message} {.status.conditions[?(@.reason=="Unschedulable")].message}'
+is_throttled=false
 while :; do
-    state=$(kubectl get pod "$@" "$name" --output=jsonpath="$reasons") || exit
-    case $state in
-    Running*) break ;;
-    Succeeded* | Failed*) echo "the pod has ended: $state" >&2; exit 1 ;;
+    found=$(kubectl get pod "$@" "$name" --output=jsonpath="$fields") || exit
+    state=${found#*|*|}
+    case $found in
+    [0-9]*) break ;;
+    '|'[A-Z]* | '||Succeeded'* | '||Failed'*) echo "the pod has ended: $state" >&2; exit 1 ;;
+    # The kubelet pulls again after these errors.
+    *'QPS exceeded'* | *'Too Many Requests'* | *toomanyrequests* | *'Service Unavailable'* | *'Bad Gateway'* | \
+        *' timeout'* | *'connection reset'*) is_throttled=true ;;
+    *ImagePullBackOff*) $is_throttled || { echo "the pod cannot start: $state" >&2; exit 1; } ;;
     *Err* | *BackOff* | *InvalidImageName*) echo "the pod cannot start: $state" >&2; exit 1 ;;
-    "$previous") ;;
-    *) echo "waiting for pod $name: $state" >&2 ;;
     esac
+    test "$state" = "$previous" || echo "waiting for pod $name: $state" >&2
     previous=$state
     sleep 0.25
 done
-kubectl exec "$@" --stdin "$name" -- sh -c "$script"
+attach kubectl exec "$@" --stdin "$name" -- sh -c "$script"

@@ -1,0 +1,41 @@
+# shellcheck shell=sh disable=SC2154 # Follows guard.sh, which sets the variables.
+# Runs a container. The arguments: the command line of `docker run` or `podman run`.
+engine=$1
+
+list() { bounded "$engine" ps --all --quiet --filter "label=peer.host=$name"; }
+
+# Succeeds if there is no container. Otherwise tries to remove it.
+is_gone() {
+    if ! id=$(list 2>/dev/null); then
+        error=$(list 2>&1)
+        # A client that cannot reach the engine has said so.
+        test "${status:-128}" -lt 128
+        return
+    fi
+    test -n "$id" || return 0
+    # Podman's `rm` would first wait for a reaction to SIGTERM.
+    bounded "$engine" kill "$id" 2>/dev/null
+    error=$(bounded "$engine" rm --force --volumes "$id" 2>&1)
+    return 1
+}
+
+clean_up() {
+    # The engine finishes a creation even if its client is killed. So the client runs until its container is gone.
+    deadline=$(($(date +%s) + 60)) failures=0
+    # For the same reason, a container may still appear if a signal has ended the client.
+    doubts=$((${status:-0} > 128 ? 8 : 0))
+    while test "$failures" -lt 8 && test "$(date +%s)" -lt "$deadline"; do
+        if is_attached; then doubts=1; fi
+        if is_gone; then
+            test "$doubts" -gt 0 || return 0
+            doubts=$((doubts - 1))
+        else
+            case $error in *"already in progress"*) ;; *) failures=$((failures + 1)) ;; esac
+        fi
+        sleep 0.25
+    done
+    leaked container "$error" "$engine rm --force --volumes ${id:-$name}"
+}
+
+trap finish EXIT
+attach "$@"

@@ -1,0 +1,28 @@
+//! Prepares this machine for a test.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use crate::support::*;
+
+/// Ignores the test unless root runs it. With `CI`, the test fails instead.
+pub(crate) fn needs_root(to: &str) {
+    if !rustix::process::geteuid().is_root() {
+        assert!(std::env::var_os("CI").is_none(), "only root may {to}");
+        peer::skip(format!("only root may {to}"));
+    }
+}
+
+/// Returns a `PATH` in which `program` first runs `script`, and then the real program of `path`.
+pub(crate) fn wrap_in(path: &str, program: &str, script: &str) -> peer::Result<String> {
+    let folder = peer::priv_dir()?.join(peer::random_name("bin"));
+    fs::create_dir(&folder)?;
+    fs::write(folder.join(program), format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {program} \"$@\"\n"))?;
+    fs::set_permissions(folder.join(program), Permissions::from_mode(0o755))?;
+    Ok(format!("{}:{path}", folder.display()))
+}
+
+/// Does the same for the `PATH` of this process.
+pub(crate) fn wrap(program: &str, script: &str) -> peer::Result<String> {
+    wrap_in(&variable("PATH"), program, script)
+}
