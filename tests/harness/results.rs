@@ -366,13 +366,16 @@ fn a_group_with_rounds_needs_a_harness_even_in_a_process_of_its_own() {
 
 #[test]
 fn an_invalid_variable_is_refused() {
-    for (name, value, most) in
-        [("PEER_JOBS", "many", "256"), ("PEER_JOBS", "257", "256"), ("PEER_TIMETRAP_FACTOR", "0", "4294967295")]
-    {
-        let reported = format!("{name} is `{value}`; set it to a whole number from 1 to {most} (");
+    for (name, value, valid) in [
+        ("PEER_JOBS", "many", "a whole number from 1 to 256 ("),
+        ("PEER_JOBS", "257", "a whole number from 1 to 256 ("),
+        ("PEER_TIMETRAP_FACTOR", "0", "a number above 0"),
+        ("PEER_KEEP_DIRS", "maybe", "1, true, yes or on"),
+    ] {
+        let reported = format!("{name} is `{value}`; set it to {valid}");
         let ran = run(harness(suite(), &["--exact", "cases::passes"]).env(name, value));
         assert_eq!((ran.code, &*ran.stdout), (Some(2), ""), "{}", ran.text());
-        ran.says(&[&reported, "), or unset it"]);
+        ran.says(&[&reported, ", or unset it"]);
         // Under the stock harness, the test that reads the variable fails, even with `should_panic`.
         for test in ["cases::passes", "cases::passes_by_any_panic"] {
             let ran = run(harness(stock(), &["--exact", test]).env(name, value)).failed();

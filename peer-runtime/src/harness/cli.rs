@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
+use libtest_mimic::Conclusion;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
 use self::args::Arguments;
 use super::declare;
-use super::event::{Note, events};
+use super::event::{Note, Summary, events};
 use super::plan::{self, Branch};
 use super::quit;
 use super::report::{self, ExitGuard, ReportSettings};
@@ -33,9 +34,8 @@ const INVALID_USAGE: u8 = 2;
 
 /// Runs a test target with `harness = false`: see `peer::main!`.
 pub fn main() -> ExitCode {
-    match passes() {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(FAILED),
+    match execute() {
+        Ok(conclusion) => conclusion.exit_code(),
         Err((problems, status)) => {
             report::problems(&problems);
             ExitCode::from(status)
@@ -43,23 +43,23 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Does what the arguments ask for. Returns whether it passed, or why no test started and the exit status for that.
-fn passes() -> Result<bool, (Vec<String>, u8)> {
+/// Does what the arguments ask for. The error says why no test started, with the exit status for that.
+fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let read = Arguments::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
-    let Some(arguments) = read else { return Ok(report::print(&hints::help())) };
-    let settings = arguments.settings.or_environment().map_err(|problems| (problems, INVALID_USAGE))?;
+    let Some(arguments) = read else { return Ok(conclude(&Summary::default(), report::print(&args::help()))) };
+    let settings = arguments.settings().or_environment().map_err(|problems| (problems, INVALID_USAGE))?;
     let mut tests = declare::tests();
     let all = tests.len();
     let problems = plan::problems(&Branch::suite(&tests));
     if !problems.is_empty() {
         return Err((problems, FAILED));
     }
-    tests.retain(|test| arguments.chooses(&test.path(), test.ignore.is_some()));
+    tests.retain(|test| arguments.chooses(test));
     let plan = Branch::suite(&tests);
-    if arguments.has("--list") {
-        return Ok(report::list(&plan.tests(), arguments.reports.format));
+    if arguments.libtest.list {
+        return Ok(conclude(&Summary::default(), report::list(&plan.tests(), arguments.reports.format)));
     }
-    let live = arguments.has("--nocapture") || settings::shows_output_at_once();
+    let live = arguments.libtest.nocapture || settings::shows_output_at_once();
     let under_nextest = runner::is_nextest();
     let reports = ReportSettings { live, under_nextest, ..arguments.reports.clone() };
     let (sink, events) = events();
@@ -78,19 +78,29 @@ fn passes() -> Result<bool, (Vec<String>, u8)> {
         slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, launch::machines())),
         live,
         keeps_output: false,
-        ignored: arguments.has("--ignored") || arguments.has("--include-ignored"),
-        shuffle: arguments.has("--shuffle") || arguments.has("--shuffle-seed"),
+        ignored: arguments.runs_ignored(),
+        shuffle: arguments.shuffles(),
         seed: seed.unwrap_or_else(|| UnwrapErr(SysRng).random::<u64>()),
         seeded: seed.is_some(),
-        factor: factor.map_or(1.0, f64::from),
-        fail_fast: false,
+        factor: factor.unwrap_or(1.0),
+        fail_fast: arguments.fail_fast,
         filtered: all - tests.len(),
     };
     let guard = ExitGuard::arm(sink.clone());
     let summary = run::run(&plan, options, &cancel, &sink);
     drop(sink);
-    let is_written = reporting.finish();
-    let is_ok = summary.failed == 0 && !summary.interrupted && is_written;
-    guard.end(if is_ok { 0 } else { FAILED });
-    Ok(is_ok)
+    let conclusion = conclude(&summary, reporting.finish());
+    guard.end(if conclusion.has_failed() { FAILED } else { 0 });
+    Ok(conclusion)
+}
+
+/// An interrupt, and a report that could not be written, each count as a failure.
+fn conclude(summary: &Summary, is_written: bool) -> Conclusion {
+    Conclusion {
+        num_passed: summary.passed as u64,
+        num_failed: summary.failed as u64 + u64::from(summary.interrupted) + u64::from(!is_written),
+        num_ignored: summary.ignored as u64,
+        num_filtered_out: summary.filtered as u64,
+        num_measured: 0,
+    }
 }

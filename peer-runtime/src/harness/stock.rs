@@ -54,7 +54,7 @@ pub fn run_test(module: &str, name: &str) {
         keeps_output: reporter.shows_output(),
         // Libtest has already left out ignored tests.
         ignored: true,
-        factor: settings.factor.map_or(1.0, f64::from),
+        factor: settings.factor.unwrap_or(1.0),
         ..Options::default()
     };
     end(test, run_and_report(&plan, options, &mut reporter));

@@ -1,136 +1,186 @@
 //! The command line of `peer::main!()`: the arguments of libtest, and more.
 
-use std::ffi::{OsStr, OsString};
-use std::fmt::Display;
+use std::ffi::OsString;
 use std::ops::RangeInclusive;
-use std::str::FromStr;
+use std::path::PathBuf;
 
-use lexopt::{Arg, Parser};
+use clap::builder::{PathBufValueParser, Resettable, TypedValueParser};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
+use libtest_mimic::{ColorSetting, FormatSetting, Trial};
 
 use super::hints;
-use crate::harness::report::Format::{Json, Pretty, Terse};
-use crate::harness::report::ReportSettings;
+use crate::harness::declare::{ShouldPanic, Test};
+use crate::harness::report::{Format, ReportSettings};
 use crate::harness::settings::Settings;
+use crate::name;
+use crate::setting;
 use crate::slots;
 
-/// Flags that exclude each other.
-const CONFLICTS: [(&str, &str); 4] = [
-    ("--ignored", "--include-ignored"),
-    ("--test", "--bench"),
-    ("--quiet", "--format"),
-    ("--shuffle", "--shuffle-seed"),
-];
+const FORMATS: &[(&str, Format)] = &[("pretty", Format::Pretty), ("terse", Format::Terse), ("json", Format::Json)];
+
+const COLORS: &[(&str, ColorSetting)] =
+    &[("auto", ColorSetting::Auto), ("always", ColorSetting::Always), ("never", ColorSetting::Never)];
 
 /// The arguments of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Parser)]
 pub(super) struct Arguments {
-    /// The long names of all given flags.
-    flags: Vec<String>,
-    filters: Vec<OsString>,
-    skipped: Vec<OsString>,
-    pub(super) settings: Settings,
+    #[command(flatten)]
+    pub(super) libtest: libtest_mimic::Arguments,
+    /// Run at most N nodes at once, across all your runs
+    #[arg(long, short, value_name = "N", value_parser = number(1..=slots::MOST))]
+    jobs: Option<u32>,
+    /// Shuffle the tests; the same SEED gives the same order
+    #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = seed)]
+    shuffle: Option<Option<u64>>,
+    /// As --shuffle=SEED
+    #[arg(long, value_name = "SEED", conflicts_with = "shuffle", value_parser = seed)]
+    shuffle_seed: Option<u64>,
+    /// Show how long each test took
+    #[arg(long, value_name = "plain|colored", num_args = 0..=1, require_equals = true)]
+    #[arg(value_parser = one_of(&[("plain", ()), ("colored", ())]))]
+    report_time: Option<Option<()>>,
+    /// Write a JUnit report to PATH (feature `junit` of `peer`)
+    #[arg(long, value_name = "PATH")]
+    junit: Option<PathBuf>,
+    /// Start no further test after a failure
+    #[arg(long)]
+    pub(super) fail_fast: bool,
+    /// Leave out tests with #[should_panic]
+    #[arg(long)]
+    exclude_should_panic: bool,
+    #[arg(long, hide = true)]
+    force_run_in_process: bool,
+    /// `libtest` with each of the filters, since it holds only one.
+    #[arg(skip)]
+    filters: Vec<libtest_mimic::Arguments>,
+    #[arg(skip)]
     pub(super) reports: ReportSettings,
 }
 
 impl Arguments {
     /// Parses the arguments after the program name. Returns `None` for `--help`. The last value of a flag counts.
     pub(super) fn read(given: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Option<Self>, String> {
-        let (mut parser, mut read) = (Parser::from_args(given), Self::default());
-        let Self { flags, filters, skipped, settings, reports } = &mut read;
-        let path = |path: &OsStr| (!path.is_empty()).then(|| path.into());
-        while let Some(argument) = parser.next().map_err(|error| error.to_string())? {
-            let name = match argument {
-                Arg::Value(filter) => {
-                    filters.push(filter);
-                    continue;
-                }
-                Arg::Short('h') => "--help".to_owned(),
-                Arg::Short('j') => "--jobs".to_owned(),
-                Arg::Short('q') => "--quiet".to_owned(),
-                Arg::Short(name) => format!("-{name}"),
-                Arg::Long("no-capture") => "--nocapture".to_owned(),
-                Arg::Long(name) => format!("--{name}"),
-            };
-            let mut flag = Flag { name: &name, parser: &mut parser };
-            match &*name {
-                "--help" => return Ok(None),
-                "--list" | "--exact" | "--ignored" | "--include-ignored" | "--bench" | "--nocapture" => {}
-                "--show-output" | "--force-run-in-process" | "--test" => {}
-                "-Z" => flag.one_of(&[("unstable-options", ())])?,
-                "--skip" => skipped.push(flag.value("part of a name", |part| Some(part.into()))?),
-                "--jobs" => settings.jobs = Some(flag.number(1..=slots::MOST)?),
-                "--test-threads" => settings.threads = Some(flag.number(1..=u32::MAX)?),
-                "--shuffle" => settings.seed = flag.optional_seed()?,
-                "--shuffle-seed" => settings.seed = Some(flag.number(0..=u64::MAX)?),
-                "--quiet" => reports.format = Terse,
-                "--format" => reports.format = flag.one_of(&[("pretty", Pretty), ("terse", Terse), ("json", Json)])?,
-                "--color" => {
-                    reports.color = flag.one_of(&[("auto", None), ("always", Some(true)), ("never", Some(false))])?;
-                }
-                "--report-time" if flag.parser.try_raw_args().is_some() => reports.report_time = true,
-                "--report-time" => reports.report_time = flag.one_of(&[("plain", true), ("colored", true)])?,
-                "--logfile" => reports.logfile = Some(flag.value("a path", path)?),
-                "--junit" => reports.junit = Some(flag.value("a path", path)?),
-                unknown => return Err(hints::unknown(unknown)),
-            }
-            flags.push(name);
+        let given: Vec<OsString> = given.into_iter().map(Into::into).collect();
+        let matches = match command().try_get_matches_from(&given) {
+            Ok(matches) => matches,
+            Err(error) if error.kind() == ErrorKind::DisplayHelp => return Ok(None),
+            Err(error) => return Err(hints::explain(&error)),
+        };
+        refuse_detached_seed(&given)?;
+        let mut read = Self::from_arg_matches(&matches).map_err(|error| hints::explain(&error))?;
+        if read.junit.is_some() && !cfg!(feature = "junit") {
+            return Err(hints::NO_JUNIT.to_owned());
         }
-        match CONFLICTS.iter().find(|(one, other)| read.has(one) && read.has(other)) {
-            Some((one, other)) => Err(format!("`{one}` cannot be used with `{other}`")),
-            None if read.reports.junit.is_some() && !cfg!(feature = "junit") => Err(hints::no_junit()),
-            None => Ok(Some(read)),
-        }
+        let with = |filter: &String| libtest_mimic::Arguments { filter: Some(filter.clone()), ..read.libtest.clone() };
+        read.filters =
+            matches.get_many("filter").map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
+        // The library's fields cannot hold our formats, nor a path that is not UTF-8.
+        let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
+        read.reports = ReportSettings {
+            format: match raw("format") {
+                Some(format) => setting::one_of(&format.to_string_lossy(), FORMATS)?,
+                None if read.libtest.quiet => Format::Terse,
+                None => Format::Pretty,
+            },
+            color: read.libtest.color.filter(|color| *color != ColorSetting::Auto).map(|on| on == ColorSetting::Always),
+            logfile: raw("logfile").map(PathBuf::from),
+            junit: read.junit.clone(),
+            report_time: read.report_time.is_some(),
+            ..ReportSettings::default()
+        };
+        // Libtest runs the tests if it gets both flags.
+        read.libtest.bench &= !read.libtest.test;
+        Ok(Some(read))
     }
 
-    pub(super) fn has(&self, flag: &str) -> bool {
-        self.flags.iter().any(|given| given == flag)
+    pub(super) fn settings(&self) -> Settings {
+        let threads = self.libtest.test_threads.and_then(|threads| threads.try_into().ok());
+        Settings { jobs: self.jobs, threads, seed: self.shuffle.flatten().or(self.shuffle_seed), ..Settings::default() }
     }
 
-    /// Whether the filters select the test with this name. `ignored` says whether it has `#[ignore]`.
-    pub(super) fn chooses(&self, name: &str, ignored: bool) -> bool {
-        let exact = self.has("--exact");
-        let matches = |part: &OsString| if exact { part == name } else { name.contains(&*part.to_string_lossy()) };
-        (self.filters.is_empty() || self.filters.iter().any(matches))
-            && !self.skipped.iter().any(matches)
-            && (ignored || !self.has("--ignored"))
-            && !self.has("--bench")
+    pub(super) fn shuffles(&self) -> bool {
+        self.shuffle.is_some() || self.shuffle_seed.is_some()
+    }
+
+    /// Whether tests with `#[ignore]` run.
+    pub(super) fn runs_ignored(&self) -> bool {
+        !self.libtest.is_ignored(&trial(String::new(), true))
+    }
+
+    /// Whether the filters select this test. `--bench` selects none, where the library would report all as ignored.
+    pub(super) fn chooses(&self, test: &Test) -> bool {
+        let trial = trial(test.path(), test.ignore.is_some());
+        let is_excluded = self.libtest.bench || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
+        !is_excluded && self.filters.iter().any(|filter| !filter.is_filtered_out(&trial))
     }
 }
 
-/// The flag that was just read, and the parser that holds its value.
-struct Flag<'a> {
-    name: &'a str,
-    parser: &'a mut Parser,
+/// A test as the library's filters see it. The scheduler runs the real one: the library knows no groups and no slots.
+fn trial(name: String, is_ignored: bool) -> Trial {
+    Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
 }
 
-impl Flag<'_> {
-    /// Parses the value with `read`. Errors name `allowed`, a description of valid values.
-    fn value<T>(&mut self, allowed: &str, read: impl Fn(&OsStr) -> Option<T>) -> Result<T, String> {
-        let value = self.parser.values().ok().and_then(|mut values| values.next());
-        let value = value.ok_or_else(|| format!("`{}` needs a value: {allowed}", self.name))?;
-        read(&value).ok_or_else(|| format!("`{}` is `{}`; set it to {allowed}", self.name, value.display()))
-    }
+pub(super) fn help() -> String {
+    command().render_help().to_string()
+}
 
-    fn number<N: FromStr + PartialOrd + Display>(&mut self, range: RangeInclusive<N>) -> Result<N, String> {
-        let allowed = format!("a whole number from {} to {}", range.start(), range.end());
-        self.value(&allowed, |value| value.to_str()?.parse().ok().filter(|number| range.contains(number)))
-    }
+fn command() -> Command {
+    Arguments::command()
+        .no_binary_name(true)
+        .args_override_self(true)
+        .bin_name(name::of_program(&name::own_path()))
+        .help_template("Usage: {usage}\n\n{all-args}{after-help}")
+        .after_help(hints::AFTER_FLAGS)
+        .mut_args(adapt)
+}
 
-    fn one_of<T: Copy>(&mut self, allowed: &[(&str, T)]) -> Result<T, String> {
-        let names: Vec<_> = allowed.iter().map(|(name, _)| *name).collect();
-        self.value(&names.join("|"), |value| Some(allowed.iter().find(|(name, _)| value == *name)?.1))
+/// Gives a flag of the library the meaning that it has in this harness.
+fn adapt(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+        "filter" => flag.action(ArgAction::Append).help("Run the tests whose names contain any FILTER"),
+        "include_ignored" => flag.help("Run ignored tests, too"),
+        "ignored" => flag.conflicts_with("include_ignored").help("Run only ignored tests"),
+        "bench" => flag.help("Run nothing, since there are no benchmarks"),
+        "list" => flag.help("List the tests, and run none"),
+        "nocapture" => flag.alias("no-capture").help("Print the output of nodes as it arrives, with their names"),
+        "quiet" => flag.conflicts_with(Resettable::Reset).help("As --format=terse"),
+        "skip" => flag.help("Skip tests whose names contain FILTER; may be repeated"),
+        "test_threads" => flag
+            .value_name("N")
+            .value_parser(number(1..=u32::MAX).map(|threads| threads as usize))
+            .help("Run at most N nodes of this run at once [default: as --jobs]"),
+        "logfile" => flag
+            .value_parser(PathBufValueParser::new().map(|path| path.display().to_string()))
+            .help("Write the report to PATH, not to standard output"),
+        "color" => flag.value_parser(one_of(COLORS)).help("Colours: auto (on a terminal), always or never"),
+        "format" => flag
+            .value_name("FORMAT")
+            .value_parser(one_of(FORMATS).map(|_| FormatSetting::default()))
+            .help(FORMATS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")),
+        "test" | "show_output" => flag.conflicts_with(Resettable::Reset).hide(true),
+        "unstable_flags" => flag.ignore_case(true).hide(true),
+        _ => flag,
     }
+}
 
-    /// Reads the seed of `--shuffle=SEED`. In `--shuffle SEED` it would be a filter, so that is an error.
-    fn optional_seed(&mut self) -> Result<Option<u64>, String> {
-        let Some(rest) = self.parser.try_raw_args() else { return self.number(0..=u64::MAX).map(Some) };
-        match rest.peek().and_then(|next| next.to_str()?.parse::<u64>().ok()) {
-            Some(seed) => Err(format!(
-                "to set the seed, write `--shuffle={seed}`; to filter by {seed}, write it before `--shuffle`"
-            )),
-            None => Ok(None),
-        }
-    }
+fn number(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u32> {
+    move |text: &str| setting::number(text, range.clone())
+}
+
+fn seed(text: &str) -> Result<u64, String> {
+    setting::number(text, 0..=u64::MAX)
+}
+
+fn one_of<T: Copy + Send + Sync>(choices: &'static [(&str, T)]) -> impl TypedValueParser<Value = T> {
+    move |text: &str| setting::one_of(text, choices)
+}
+
+/// Refuses `--shuffle SEED`, in which the seed would be a filter.
+fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
+    let seed = given.windows(2).filter(|pair| pair[0] == "--shuffle").find_map(|pair| seed(pair[1].to_str()?).ok());
+    let Some(seed) = seed else { return Ok(()) };
+    Err(format!("to set the seed, write `--shuffle={seed}`; to filter by {seed}, write it before `--shuffle`"))
 }
 
 #[cfg(test)]
@@ -144,7 +194,7 @@ mod tests {
     #[test]
     fn numbers_override_the_environment() {
         let numbers = |given: &str| {
-            let Settings { jobs, threads, seed, .. } = arguments(given).settings;
+            let Settings { jobs, threads, seed, .. } = arguments(given).settings();
             (jobs, threads, seed)
         };
         assert_eq!(numbers("--shuffle quick"), (None, None, None));
@@ -157,16 +207,22 @@ mod tests {
     fn flags_of_libtest_are_accepted() {
         let read = arguments("--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q -q");
         let ReportSettings { format, color, logfile, report_time, .. } = &read.reports;
-        assert_eq!((format, color, report_time, logfile), (&Terse, &Some(true), &true, &Some("a".into())));
-        assert!(read.has("--nocapture") && read.has("--quiet"));
+        assert_eq!((format, color, report_time, logfile), (&Format::Terse, &Some(true), &true, &Some("a".into())));
+        assert!(read.libtest.nocapture && read.libtest.quiet);
+        assert_eq!(arguments("-q --format=JSON --color ALWAYS").reports.format, Format::Json);
+        assert!(arguments("--test --bench --force-run-in-process --show-output").chooses(&Test::PASSES));
+        let panics = Test { should_panic: ShouldPanic::Yes, ..Test::PASSES };
+        assert!(arguments("other passes").chooses(&panics) && !arguments("--exclude-should-panic").chooses(&panics));
     }
 
     #[test]
     fn every_flag_of_the_help_is_accepted() {
-        for flag in hints::flags() {
+        let help = help();
+        let flags = help.split(|c: char| !c.is_ascii_alphabetic() && c != '-').filter(|word| word.starts_with('-'));
+        for flag in flags.clone() {
             assert!(Arguments::read([flag]).err().is_none_or(|error| error.contains("needs a value")), "{flag}");
         }
-        assert!(hints::flags().count() > 25 && hints::help().lines().all(|line| line.len() <= 100));
+        assert!(flags.count() > 25 && help.lines().all(|line| line.len() <= 100), "{help}");
         assert!(matches!(Arguments::read(["-qh", "--quux"]), Ok(None)));
     }
 
@@ -176,7 +232,7 @@ mod tests {
             ("--shufle", "unknown flag `--shufle`\n  tip: a similar flag exists: `--shuffle`"),
             ("--threads=2", "`--test-threads`"),
             ("-qx", "unknown flag `-x`\n  tip: `--help` lists all flags"),
-            ("--no-run", "tip: `--help` lists all flags"),
+            ("--no-run", "write flags of cargo before the `--`"),
             ("--retries=3", "#[peer_test(retries = 2)]"),
             ("--timeout=9", "timetrap = \"30s\""),
             ("--shuffle 7", "`--shuffle=7`"),
@@ -184,10 +240,9 @@ mod tests {
             ("--test-threads 0", "from 1 to"),
             ("--color=blue", "set it to auto|always|never"),
             ("--skip --list", "`--skip` needs a value"),
-            ("--junit=", "set it to a path"),
-            ("--list=3", "'--list': \"3\""),
-            ("--ignored --include-ignored", "`--ignored` cannot be used with `--include-ignored`"),
-            ("-q --format=json", "`--quiet` cannot be used with `--format`"),
+            ("--junit=", "`--junit` needs a value"),
+            ("--list=3", "'3' for '--list'"),
+            ("--ignored --include-ignored", "'--ignored' cannot be used with '--include-ignored'"),
             ("--shuffle --shuffle-seed=7", "cannot be used with"),
         ] {
             let error = Arguments::read(given.split_whitespace()).expect_err("they are invalid");
