@@ -22,6 +22,8 @@ const FREE_PORT: &str = "free_port";
 const LOWEST: u16 = 10_000;
 /// The lowest port on which unprivileged processes may listen.
 const UNPRIVILEGED: u16 = 1024;
+/// So many ports serve all tests that run at once.
+const ENOUGH: usize = 2000;
 /// The kernel's default range for outgoing connections.
 const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
 
@@ -85,7 +87,13 @@ fn failed(error: &io::Error) -> Error {
 ///
 /// Checks without `SO_REUSEADDR`, since not every server sets it: a port with connections in TIME_WAIT is not free.
 fn is_free(port: u16) -> io::Result<bool> {
-    for kind in [Type::STREAM, Type::DGRAM] {
+    // A process that another thread spawns would keep a bound UDP socket until its `exec`, and block the server.
+    let kinds: &[Type] = match is_listed_for_udp(port) {
+        Ok(true) => return Ok(false),
+        Ok(false) => &[Type::STREAM],
+        Err(_) => &[Type::STREAM, Type::DGRAM],
+    };
+    for &kind in kinds {
         for address in
             [SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)), SocketAddr::from((Ipv6Addr::UNSPECIFIED, port))]
         {
@@ -101,6 +109,14 @@ fn is_free(port: u16) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Whether the kernel lists a UDP socket with this local port.
+fn is_listed_for_udp(port: u16) -> io::Result<bool> {
+    // A machine without IPv6 lacks the second table.
+    let tables = fs::read_to_string("/proc/net/udp")? + &fs::read_to_string("/proc/net/udp6").unwrap_or_default();
+    let port = format!(":{port:04X}");
+    Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
+}
+
 fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
     if address.is_ipv6() {
@@ -112,8 +128,9 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     socket.set_reuse_address(true)
 }
 
-/// All ports that may be leased. If possible, they are outside the range of outgoing connections, which could take the
-/// port of a node that restarts, and above the well-known services.
+/// All ports that may be leased. If possible, they are below the range of outgoing connections, which could take the
+/// port of a node that restarts, and above the well-known services. Servers that derive a second port by adding to the
+/// first, as redis does, refuse the ports above that range.
 fn ports() -> &'static [u16] {
     static PORTS: OnceLock<Vec<u16>> = OnceLock::new();
     PORTS.get_or_init(|| {
@@ -131,6 +148,10 @@ fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> 
     let all: Vec<u16> = (UNPRIVILEGED..=u16::MAX).filter(|port| !is_reserved(port)).collect();
     let fixed: Vec<u16> = all.iter().copied().filter(|port| !ephemeral.contains(port)).collect();
     let high: Vec<u16> = fixed.iter().copied().filter(|port| *port >= LOWEST).collect();
+    let below: Vec<u16> = high.iter().copied().filter(|port| port < ephemeral.start()).collect();
+    if below.len() >= ENOUGH {
+        return below;
+    }
     [high, fixed, all].into_iter().find(|ports| !ports.is_empty()).unwrap_or_default()
 }
 
@@ -158,8 +179,10 @@ mod tests {
     #[test]
     fn the_best_ports_are_selected() {
         let ports = select(&ephemeral("32768\t60999\n").unwrap(), &reserved("20000,61000-61009\n"));
-        assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 + 4_536 - 11));
-        assert!(!ports.contains(&20_000) && !ports.contains(&61_009) && ports.contains(&61_010));
+        assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 - 1));
+        assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
+        let ports = select(&(10_240..=60_999), &reserved("61000-61009"));
+        assert!(ports.contains(&LOWEST) && !ports.contains(&61_009) && ports.contains(&61_010));
         assert_eq!(select(&(LOWEST..=u16::MAX), &[]), (UNPRIVILEGED..LOWEST).collect::<Vec<_>>());
         assert_eq!(select(&(UNPRIVILEGED..=u16::MAX), &[]).len(), 64_512);
         assert_eq!((ephemeral(""), reserved("\n").len()), (None, 0));

@@ -245,15 +245,15 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 ///
 /// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is not bound, so that
 /// a node can listen on it, also after a [`restart`](crate::Peer::restart). It is free for TCP and UDP at every address
-/// of this machine, and outside the kernel's range for outgoing connections (`ip_local_port_range`) unless that
-/// contains all ports. A lease ends with its process, so a lease of a node ends with the node. If a port must survive a
+/// of this machine, and below the kernel's range for outgoing connections (`ip_local_port_range`) unless that
+/// leaves too few. A lease ends with its process, so a lease of a node ends with the node. If a port must survive a
 /// restart, lease it in the origin.
 ///
 /// A process that does not use this crate may take the port. A server that can listen on port 0 and report its port
 /// needs no lease.
 ///
 /// If another thread spawns a process during this call, the port can stay bound until that process runs its program.
-/// This affects only servers without `SO_REUSEADDR`, such as most UDP servers.
+/// This affects only TCP servers without `SO_REUSEADDR`; the listeners of std and tokio set it.
 ///
 /// # Errors
 /// All ports are in use, or the process has no free descriptor; `is_noscope` as for [`priv_dir`].

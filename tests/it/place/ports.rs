@@ -175,6 +175,7 @@ async fn a_port_is_free_while_other_threads_spawn_processes() -> peer::Result {
     let spawners = [thread::spawn(spawn), thread::spawn(spawn)];
     let listened = (0..200).try_for_each(|_| -> peer::Result {
         TcpListener::bind((Ipv4Addr::LOCALHOST, peer::free_port()?))?;
+        std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, peer::free_port()?))?;
         Ok(())
     });
     for spawner in spawners {
