@@ -160,7 +160,7 @@ fn reply(
             });
         }
         (None, Err((_, text))) => {
-            node.note(&format!("cast to `{name}`: {text}"));
+            node.note(short(&format!("cast to `{name}`: {text}"), limit));
             return true;
         }
         (Some(_), Err(refused)) => refused,

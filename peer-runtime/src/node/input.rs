@@ -2,7 +2,7 @@
 //! blocks nothing else.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::sync::mpsc;
 
@@ -28,18 +28,18 @@ impl Feeder {
         Self(Mutex::new(InputState::Open(write)))
     }
 
-    pub(super) fn feed(&self, bytes: &[u8]) {
+    pub(super) fn feed(&self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.0.lock();
         if matches!(*state, InputState::Open(_))
             && let InputState::Open(write) = std::mem::replace(&mut *state, InputState::Closed)
-            && let Some(sender) = writer(write)
         {
-            *state = InputState::Writing(sender);
+            *state = InputState::Writing(writer(write)?);
         }
         if let InputState::Writing(sender) = &*state {
             // Fails if standard input was closed.
             let _ = sender.send(bytes.to_vec());
         }
+        Ok(())
     }
 
     /// Closes standard input: after what was fed, a reader finds the end of the file.
@@ -48,7 +48,7 @@ impl Feeder {
     }
 }
 
-fn writer(write: OwnedFd) -> Option<mpsc::Sender<Vec<u8>>> {
+fn writer(write: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
     let (sender, chunks) = mpsc::channel::<Vec<u8>>();
     let mut pipe = File::from(write);
     let write_all = move || {
@@ -58,5 +58,5 @@ fn writer(write: OwnedFd) -> Option<mpsc::Sender<Vec<u8>>> {
             }
         }
     };
-    threads::spawn("peer-input", write_all).ok().map(|()| sender)
+    threads::spawn("peer-input", write_all).map(|()| sender)
 }

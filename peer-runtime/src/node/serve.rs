@@ -155,7 +155,11 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
                 halt::halt(0);
             }
         }
-        ToPeer::Input => node.input.feed(payload),
+        ToPeer::Input => {
+            if let Err(error) = node.input.feed(payload) {
+                node.note(&format!("closed standard input: cannot start a thread for it: {error}; see `ulimit -u`"));
+            }
+        }
         ToPeer::EndOfInput => node.input.end(),
         ToPeer::Barrier { id, verdict } => barrier::answered(id, verdict),
         ToPeer::Backtrace { seq, panic } => call::send_result(node, seq, move || panic::backtrace(panic).into()),

@@ -122,14 +122,26 @@ async fn graceful_nodes_that_exit_because_others_have_ended(nodes: Nodes) -> pee
     Ok(())
 }
 
+/// Panics when the end of the test breaks the barrier. A graceful stop waits for that panic.
 #[remote]
-async fn wait_for_the_others() {
-    peer::barrier("tick").await.unwrap();
+fn wait_for_the_others() {
+    let waiter = std::thread::spawn(|| peer::barrier("tick").wait().expect("the others arrive"));
+    peer::node::on_stop(move || drop(waiter.join()));
 }
 
-#[peer_test(nodes = 2, repeat = 5)]
-async fn a_node_that_panics_because_the_test_has_ended(nodes: Nodes) {
-    nodes[1].cast(wait_for_the_others, ());
+#[peer_test(nodes = 2, shutdown = Shutdown::Graceful(DEADLINE))]
+#[ignore = "run by `a_node_that_panics_because_the_test_has_ended`"]
+async fn driven_late_panic(nodes: Nodes) -> peer::Result {
+    Ok(nodes[1].call(wait_for_the_others, ()).await?)
+}
+
+#[test]
+fn a_node_that_panics_because_the_test_has_ended() {
+    for _ in 0..5 {
+        let text = crate::support::run(&mut driven!("driven_late_panic")).passed().text();
+        // Once in the output of the node, and in no note.
+        assert_eq!(text.matches("panicked at").count(), 1, "{text}");
+    }
 }
 
 #[peer_test]

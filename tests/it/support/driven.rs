@@ -2,8 +2,9 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
-use super::{command, within};
+use super::{command, run, within};
 
 /// A command that runs an ignored test of the calling module in its own process and shows its output.
 ///
@@ -23,8 +24,11 @@ pub(crate) fn test_name(module: &str, test: &str) -> String {
     }
 }
 
-/// The command of [`driven!`], for a test with its full name.
+/// The command of [`driven!`], for a test with its full name. Panics if there is no such test: a run of no tests passes.
 pub(crate) fn driven(test: &str) -> Command {
+    static IGNORED: LazyLock<String> =
+        LazyLock::new(|| run(command(std::env::current_exe().unwrap()).args(["--list", "--ignored"])).passed().stdout);
+    assert!(IGNORED.lines().any(|line| line.strip_suffix(": test") == Some(test)), "no ignored test is named `{test}`");
     let mut command = command(std::env::current_exe().unwrap());
     command.args(["--ignored", "--exact", test, "--nocapture", "--test-threads=1"]);
     command
