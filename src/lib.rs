@@ -111,13 +111,13 @@ mod book;
 pub use peer_runtime::erlang;
 pub use peer_runtime::node;
 pub use peer_runtime::{
-    Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Entered, EnvValue, Error, Exec, Failure,
-    Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState, Ready,
-    Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop, UNLIMITED,
-    WaitBoot, barrier, eventually, free_port, mailbox, priv_dir, random_name, scope, start, start_link,
+    Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
+    Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
+    Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
+    UNLIMITED, WaitBoot, barrier, eventually, free_port, mailbox, priv_dir, random_name, scope, start, start_link,
 };
 #[cfg(feature = "test")]
-pub use peer_runtime::{Rank, TestStatus, comment, skip};
+pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]

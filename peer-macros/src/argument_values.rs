@@ -7,7 +7,7 @@ use proc_macro2::{Ident, Span, TokenStream};
 use quote::quote;
 use syn::parse::Parser as _;
 use syn::punctuated::Punctuated;
-use syn::{Lit, LitStr, Token, parse2};
+use syn::{Expr, Lit, LitStr, Token, parse2};
 
 use crate::arguments::{Argument, Arguments};
 use crate::errors::Errors;
@@ -26,8 +26,12 @@ pub(crate) const REPEATS: [&str; 5] = [
 ];
 
 /// Arguments that are start options of all nodes of a test.
-pub(crate) const START_OPTIONS: [&str; 7] = [
+pub(crate) const START_OPTIONS: [&str; 11] = [
     "exec = env!(\"CARGO_BIN_EXE_mydb\")",
+    "program = \"redis-server\"",
+    "ready = Ready::Line(\"listening\")",
+    "files = [\"mydb.toml\"]",
+    "input = Input::Fed",
     "args = [\"--shard\", 3]",
     "on = Host::ssh(\"db1\")",
     "env = [(\"RUST_LOG\", \"debug\")]",
@@ -52,12 +56,20 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
     let (options, others): (Vec<_>, Vec<_>) =
         arguments.0.iter().partition(|argument| START_OPTIONS.contains(&argument.example));
     let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, arguments, errors)).collect();
-    if !options.is_empty() {
-        let calls = options.iter().map(|option| {
-            let value = parse2(option.value.clone()).map_err(|error| errors.add(error)).ok();
-            value.map(|value| start_option::call(&option.name, &value))
-        });
-        fields.extend(quote!(options: |options| options #(#calls)*,));
+    let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
+    for option in options {
+        match parse2(option.value.clone()) {
+            Ok(Expr::Closure(closure)) => of_member.extend(start_option::for_member(&option.name, &closure, errors)),
+            Ok(value) => common.extend(start_option::call(&option.name, &value)),
+            Err(error) => errors.add(error),
+        }
+    }
+    if !common.is_empty() {
+        fields.extend(quote!(options: |options| options #common,));
+    }
+    if !of_member.is_empty() {
+        let configure = some(&quote!(|__options, __member| { #of_member ::core::result::Result::Ok(__options) }));
+        fields.extend(quote!(member_options: #configure,));
     }
     fields
 }
@@ -97,6 +109,10 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
             some(
                 &quote!(|node, rank| ::std::boxed::Box::pin(async move { #private::outcome(#function(node, rank).await) })),
             )
+        }
+        "ports" => {
+            let names = &argument.value;
+            quote!(&#names)
         }
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
@@ -213,22 +229,18 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
     }
 }
 
-/// Parses a number with a unit. 0 is invalid, and `off` is `Duration::MAX`.
+/// Parses a time limit. A plain number counts seconds, and off is `Duration::MAX`. Variables accept the same values.
 fn duration(text: &str) -> Option<Duration> {
-    if text == "off" {
+    // In upper case, `M` would be months.
+    let text = text.trim().to_lowercase();
+    if ["0", "false", "no", "off"].contains(&&*text) {
         return Some(Duration::MAX);
     }
-    let unit = text.find(|letter: char| !letter.is_ascii_digit())?;
-    let (number, unit) = text.split_at(unit);
-    let milliseconds: u64 = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return None,
+    let duration = match text.parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        Err(_) => humantime::parse_duration(&text).ok(),
     };
-    let milliseconds = number.parse::<u64>().ok()?.checked_mul(milliseconds)?;
-    (milliseconds > 0).then(|| Duration::from_millis(milliseconds))
+    duration.filter(|duration| duration.as_millis() > 0)
 }
 
 #[cfg(test)]
@@ -236,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_have_a_number_and_a_unit() {
+    fn times_are_read_as_people_type_them() {
         for (text, time) in [
             ("30s", Some(Duration::from_secs(30))),
             ("500ms", Some(Duration::from_millis(500))),
@@ -244,12 +256,16 @@ mod tests {
             ("1h", Some(Duration::from_secs(3600))),
             ("off", Some(Duration::MAX)),
             ("0s", None),
-            ("30", None),
+            ("1.5", Some(Duration::from_millis(1500))),
             ("", None),
             ("s", None),
             ("-3s", None),
-            ("1.5s", None),
-            ("3 s", None),
+            ("1.5s", Some(Duration::from_millis(1500))),
+            ("90 s", Some(Duration::from_secs(90))),
+            ("1M30S", Some(Duration::from_secs(90))),
+            ("2min", Some(Duration::from_secs(120))),
+            (" No", Some(Duration::MAX)),
+            ("soon", None),
             ("99999999999999999h", None),
         ] {
             assert_eq!(duration(text), time, "{text:?}");

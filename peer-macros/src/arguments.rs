@@ -45,7 +45,7 @@ impl Arguments {
                 _ => (false, rest),
             };
             if !is_valid {
-                errors.at(piece, format!("write `{}`", example.replace(['[', ']'], "")));
+                errors.at(piece, format!("write `{}`", example.replace("[ = 42]", " = 42")));
             } else if found.get(&name.to_string()).is_some() {
                 errors.at(&name, format!("duplicate argument `{name}`: remove one"));
             } else {

@@ -137,7 +137,7 @@ fn calls(input: TokenStream, errors: &mut Errors) -> TokenStream {
         while !input.is_empty() {
             let (key, value) = pair(input)?;
             calls.extend(start_option::call(&key, &value));
-            if seen.contains(&key) {
+            if seen.contains(&key) && key != "arg" && key != "env_var" {
                 errors.at(&key, format!("duplicate option `{key}`: remove one"));
             }
             seen.push(key);

@@ -1,6 +1,6 @@
 //! An annotated function. Its body is not parsed.
 
-use proc_macro2::{Ident, Span, TokenStream};
+use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
@@ -40,6 +40,31 @@ impl Function {
             Ok(Self { attributes, visibility, signature, body: input.parse()? })
         };
         parser.parse2(item).map_err(|error| errors.add(error)).ok()
+    }
+
+    /// Finds the functions among the items of a module. The other items can be any tokens.
+    pub(crate) fn all_in(module: TokenStream) -> Vec<Self> {
+        fn function(input: ParseStream<'_>) -> syn::Result<Function> {
+            let attributes = input.call(Attribute::parse_outer)?;
+            let (visibility, signature) = (input.parse()?, input.parse()?);
+            Ok(Function { attributes, visibility, signature, body: input.parse::<TokenTree>()?.into() })
+        }
+        let parser = |input: ParseStream<'_>| {
+            let mut found = Vec::new();
+            while !input.is_empty() {
+                match function(&input.fork()) {
+                    Ok(_) => found.push(function(input)?),
+                    Err(_) => drop(input.parse::<TokenTree>()?),
+                }
+            }
+            Ok(found)
+        };
+        parser.parse2(module).unwrap_or_default()
+    }
+
+    /// Whether the path of one of its attributes ends in `name`.
+    pub(crate) fn has_attribute(&self, name: &str) -> bool {
+        self.attributes.iter().any(|attribute| attribute.path().segments.last().is_some_and(|last| last.ident == name))
     }
 
     /// The name without `r#`.

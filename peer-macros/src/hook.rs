@@ -28,6 +28,33 @@ pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item
     }
 }
 
+/// The hooks of a group, by attribute and `Moment`.
+const OF_GROUPS: [(&str, &str); 4] = [
+    ("init_per_group", "InitPerGroup"),
+    ("end_per_group", "EndPerGroup"),
+    ("init_per_testcase", "InitPerTestcase"),
+    ("end_per_testcase", "EndPerTestcase"),
+];
+
+/// Generates the entries of the async functions in a group that have the name of a hook, but no attribute of ours.
+pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Errors) -> TokenStream {
+    let functions = Function::all_in(module);
+    let is_plain = |function: &Function| {
+        let mut ours = OF_GROUPS.iter().map(|(name, _)| *name).chain(["peer_test", "test", "remote"]);
+        function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
+    };
+    let mut entries = TokenStream::new();
+    // If another function has the attribute, the one with the name is its helper.
+    for (name, moment) in OF_GROUPS.iter().filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
+    {
+        for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {
+            function.check(errors);
+            entries.extend(entry(function, moment, import));
+        }
+    }
+    entries
+}
+
 fn entry(function: &Function, moment: &str, import: &TokenStream) -> TokenStream {
     let (private, in_tests) = (path::private(), path::in_tests());
     let is_init = moment.starts_with("Init");

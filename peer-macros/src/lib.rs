@@ -87,13 +87,15 @@ pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// |---|---|---|
 /// | `nodes = 4` | boots four linked nodes for the parameter `nodes: Nodes` | no nodes |
 /// | `exec = env!("CARGO_BIN_EXE_mydb")` | the program of these nodes | the test executable |
+/// | `program = "redis-server"`, `ready = Ready::Line("Ready")` | starts programs in place of nodes, and says when each counts as started | |
+/// | `ports = ["client", "raft"]` | leases these ports for each node before the first one starts; `Member::port` and `Peer::port` return them | none |
 /// | `versions("v1.1", "v1.2", "self")` | boots one node for each `release` of that program; more `nodes` take the releases in turn | `"self"` |
 /// | `everywhere` | runs the body in each of these nodes, with a `Rank`: see below | runs it once, in the test process |
 /// | `connection = "tcp"` | the control connection of these nodes: `"stdio"`, `"tcp"`, or `"distribution"` with the feature `erlang` | `"stdio"` |
-/// | `timetrap = "30s"` | the time limit of the test and of the `#[init_per_testcase]` before it: `"500ms"`, `"2m"`, `"1h"`, or `"off"` | that of its group, of `peer::main!`, or 60 s |
+/// | `timetrap = "30s"` | the time limit of the test and of the `#[init_per_testcase]` before it: `"500ms"`, `"1.5s"`, `"1m30s"`, `"2 min"`, or `"off"` | that of its group, of `peer::main!`, or 60 s |
 /// | `flavor = "multi_thread"` | the tokio runtime: `"current_thread"` or `"multi_thread"` | `"current_thread"` |
 /// | `worker_threads = 2` | the threads of a `"multi_thread"` runtime | one per processor |
-/// | `args = ["--port", 7000]`, `env = [("RUST_LOG", "debug")]`, `peer_down = "crash"`, `shutdown = Shutdown::Close`, `wait_boot = ..`, `on = Host::ssh("db1")` | start options of these nodes | those of `StartOptions` |
+/// | `args = ["--port", 7000]`, `env = [("RUST_LOG", "debug")]`, `peer_down = "crash"`, `shutdown = Shutdown::Close`, `wait_boot = ..`, `on = Host::ssh("db1")`, `files = ..`, `input = ..` | start options of these nodes. These, `exec`, `program` and `ready` also take a closure that computes the value from a `&Member` | those of `StartOptions` |
 /// | `each = start_member` | an `async fn(Peer, usize)` that prepares each of these nodes, by rank; it runs when all have booted, and after each `restart()` | |
 /// | `own_dirs` | gives each of these nodes a working directory of its own, as the option `own_dir` does | |
 /// | `leaks = "fail"` | what to do about leaked processes: `"report"` them, or `"fail"` the test | `"report"` |

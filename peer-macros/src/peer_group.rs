@@ -7,7 +7,7 @@ use syn::{Attribute, Token, Visibility};
 
 use crate::arguments::Arguments;
 use crate::errors::Errors;
-use crate::{argument_values, path};
+use crate::{argument_values, hook, path};
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
@@ -33,10 +33,15 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
         },
     );
     let content = content.stream();
+    let hooks = hook::by_name(content.clone(), &import, &mut errors);
+    if !errors.is_empty() {
+        return quote!(#item #errors);
+    }
     quote! {
         #[allow(clippy::wildcard_imports, reason = "clippy allows `use super::*` in test modules")]
         #head #name {
             #content
+            #hooks
 
             #in_tests
             const _: () = { #import #entry };

@@ -13,7 +13,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 15] = [
+const KNOWN: [&str; 16] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -28,6 +28,7 @@ const KNOWN: [&str; 15] = [
     "weight = 8",
     "exclusive",
     "own_dirs",
+    "ports = [\"client\", \"raft\"]",
     path::CRATE,
 ];
 
@@ -72,6 +73,13 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
             errors.at(&exec.name, "another program cannot run the body of this test: remove `exec` or `everywhere`");
         }
         _ => {}
+    }
+    for option in ["program", "ready", "ports", "files", "input"].iter().filter_map(|name| arguments.get(name)) {
+        if !has_nodes {
+            errors.at(&option.name, format!("`{}` needs nodes: add `nodes = 3`", option.name));
+        } else if option.name == "program" && arguments.get("everywhere").is_some() {
+            errors.at(&option.name, "a program cannot run the body of this test: remove `program` or `everywhere`");
+        }
     }
     if let Some(everywhere) = arguments.get("everywhere").filter(|_| !has_nodes) {
         errors.at(everywhere, "`everywhere` needs nodes: write `#[peer_test(nodes = 3, everywhere)]`");

@@ -2,18 +2,40 @@
 
 use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
-use syn::{Expr, Lit};
+use syn::{Expr, ExprClosure, Lit, Stmt};
 
+use crate::errors::Errors;
 use crate::path;
 
 /// Generates `.key(value)`. The compiler reports an unknown key as a missing method.
 pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
     let value = match value {
+        Expr::Tuple(pair) if key == "env_var" => {
+            let pair = &pair.elems;
+            quote!(#pair)
+        }
         Expr::Array(list) if key == "args" => arguments(list.elems.iter()),
-        Expr::Lit(literal) if key == "peer_down" => peer_down(&literal.lit).unwrap_or_else(|| quote!(#value)),
+        Expr::Lit(literal) => variant(key, &literal.lit).unwrap_or_else(|| quote!(#value)),
         _ => quote!(#value),
     };
     quote_spanned!(key.span()=> .#key(#value))
+}
+
+/// Generates a statement that sets an option in `__options`. The closure computes the value from `__member`.
+pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors) -> TokenStream {
+    if closure.inputs.len() != 1 {
+        errors.at(closure, format!("the closure receives one `&Member`: write `{key} = |node| ..`"));
+    }
+    // The body is inlined, so that its list of arguments can have different types, and its `?` fails the start.
+    let (before, value) = match &*closure.body {
+        body @ Expr::Block(block) => match &block.block.stmts[..] {
+            [before @ .., Stmt::Expr(last, None)] => (before, last),
+            _ => (&[][..], body),
+        },
+        body => (&[][..], body),
+    };
+    let (parameter, call) = (closure.inputs.first(), call(key, value));
+    quote!(let __options = { let #parameter = __member; #(#before)* __options #call };)
 }
 
 /// Generates a list of arguments, which can have different types.
@@ -28,13 +50,16 @@ pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -
 }
 
 /// Converts the string by which an attribute names a variant.
-fn peer_down(value: &Lit) -> Option<TokenStream> {
+fn variant(key: &Ident, value: &Lit) -> Option<TokenStream> {
     let private = path::private();
     let Lit::Str(text) = value else { return None };
-    Some(match text.value().as_str() {
-        "stop" => quote!(#private::PeerDown::Stop),
-        "continue" => quote!(#private::PeerDown::Continue),
-        "crash" => quote!(#private::PeerDown::Crash),
+    Some(match (key.to_string().as_str(), text.value().as_str()) {
+        ("peer_down", "stop") => quote!(#private::PeerDown::Stop),
+        ("peer_down", "continue") => quote!(#private::PeerDown::Continue),
+        ("peer_down", "crash") => quote!(#private::PeerDown::Crash),
+        ("crashes", "fail") => quote!(#private::Crashes::Fail),
+        ("crashes", "report") => quote!(#private::Crashes::Report),
+        ("crashes", "ignore") => quote!(#private::Crashes::Ignore),
         _ => return None,
     })
 }

@@ -111,12 +111,12 @@ pub use error::Error;
 pub use eventually::{Look, eventually};
 pub use failure::{Failure, Result};
 #[cfg(feature = "test")]
-pub use harness::{Rank, TestStatus, comment, skip};
+pub use harness::{Member, Rank, TestStatus, comment, skip};
 pub use mailbox::{Address, Mailbox, Recipient};
 pub use name::random_name;
 pub use options::{
-    BootNotice, BootNotices, BootNotify, Connection, EnvValue, Exec, Host, Input, InvalidHost, PeerDown, Ready,
-    Shutdown, Signal, StartOptions, WaitBoot,
+    BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
+    Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use panic::RemotePanic;

@@ -11,6 +11,7 @@ mod erlang;
 mod host;
 mod kinds;
 mod notice;
+mod ports;
 mod ready;
 mod verify;
 
@@ -19,8 +20,9 @@ pub use argument::{Argument, Displayed};
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};
-pub use kinds::{Connection, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
+pub use kinds::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
 pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
+pub(crate) use ports::NamedPorts;
 pub use ready::Ready;
 pub(crate) use ready::ReadyCondition;
 
@@ -46,11 +48,14 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Default)]
+#[must_use = "options have no effect until a start receives them"]
 pub struct StartOptions {
     pub(crate) name: Option<String>,
     pub(crate) longnames: Option<bool>,
     pub(crate) host: Option<String>,
     pub(crate) peer_down: Option<PeerDown>,
+    pub(crate) crashes: Option<Crashes>,
+    pub(crate) ports: NamedPorts,
     pub(crate) on: Option<Host>,
     pub(crate) exec: Option<Exec>,
     pub(crate) release: Option<String>,
@@ -104,9 +109,24 @@ impl StartOptions {
 
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
     ///
-    /// Without this option, a test fails if a linked peer crashed and the test did not notice.
+    /// Without this option, a test fails if a linked peer crashed and the test did not notice. Every value, even
+    /// `Stop`, turns that check off for this peer, unless [`crashes`](Self::crashes) is set, too.
     pub fn peer_down(mut self, peer_down: PeerDown) -> Self {
         self.peer_down = Some(peer_down);
+        self
+    }
+
+    /// Sets what a crash of this linked peer means for a test that passes without noticing it. Default: the test's
+    /// argument `crashes`. OTP has no such option.
+    pub fn crashes(mut self, crashes: Crashes) -> Self {
+        self.crashes = Some(crashes);
+        self
+    }
+
+    /// Names the ports of the peer, for [`Peer::port`](crate::Peer::port). The peer learns them only from its arguments
+    /// or its environment. Default: none. OTP has no such option.
+    pub fn ports<N: Into<String>>(mut self, ports: impl IntoIterator<Item = (N, u16)>) -> Self {
+        self.ports = NamedPorts(ports.into_iter().map(|(name, port)| (name.into(), port)).collect());
         self
     }
 
@@ -195,6 +215,12 @@ impl StartOptions {
         self
     }
 
+    /// Does what [`program`](Self::program) does.
+    #[deprecated = "write `program`"]
+    pub fn foreign(self, program: impl Into<Exec>) -> Self {
+        self.program(program)
+    }
+
     /// Starts a node of Erlang or Elixir instead of one of Rust. Needs the feature `erlang`. In OTP, every peer is one.
     ///
     /// See [`Erlang`] for an example.
@@ -205,6 +231,8 @@ impl StartOptions {
     }
 
     /// Sets when a [`program`](Self::program) counts as started. Default: [`Ready::Spawned`]. OTP has no such option.
+    ///
+    /// A server of [`exec`](Self::exec) counts as started when it has reported so and this condition holds.
     pub fn ready(mut self, ready: Ready) -> Self {
         self.ready = Some(ready);
         self
@@ -223,8 +251,20 @@ impl StartOptions {
         self
     }
 
+    /// Appends one command line argument.
+    pub fn arg(mut self, arg: impl Into<OsString>) -> Self {
+        self.args.push(arg.into());
+        self
+    }
+
+    /// Sets or removes one environment variable, and keeps those set before. See [`env`](Self::env).
+    pub fn env_var(mut self, name: impl Into<OsString>, value: impl Into<EnvValue>) -> Self {
+        self.env.push((name.into(), value.into()));
+        self
+    }
+
     /// Sets environment variables, or removes them ([`EnvValue::Remove`], `None`). The peer inherits all others.
-    /// Default: none. OTP's `env`.
+    /// The list replaces the one set before. Default: none. OTP's `env`.
     ///
     /// The start fails with `is_bad_option` if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`: the variables
     /// would not reach the node.
@@ -399,6 +439,8 @@ impl fmt::Display for StartOptions {
             ("connection", (self.connection != defaults.connection).then(|| format!("{:?}", self.connection))),
             ("ready", self.ready.as_ref().map(Ready::to_string)),
             ("peer_down", self.peer_down.map(|peer_down| format!("{peer_down:?}"))),
+            ("crashes", self.crashes.map(|crashes| format!("{crashes:?}"))),
+            ("ports", (!self.ports.0.is_empty()).then(|| format!("{:?}", self.ports.0))),
             ("args", (!self.args.is_empty()).then(|| format!("{:?}", self.args))),
             ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),

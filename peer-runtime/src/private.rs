@@ -6,11 +6,11 @@ pub use linkme;
 pub use crate::harness::main;
 #[cfg(feature = "test")]
 pub use crate::harness::{
-    Body, BodyFuture, Crashes, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind,
-    Leaks, Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended,
-    outcome, run, run_test,
+    Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
+    Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended, outcome, run,
+    run_test,
 };
-pub use crate::options::{Argument, Connection, Displayed, PeerDown, StartOptions};
+pub use crate::options::{Argument, Connection, Crashes, Displayed, PeerDown, StartOptions};
 pub use crate::registry::{
     Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,
 };

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use crate::options::Crashes;
 use crate::reason::Reason;
 
 /// The end of a linked peer that the test did not request, or not in this way.
@@ -17,8 +18,8 @@ pub(crate) struct UnexpectedExit {
     pub(crate) at: Instant,
     /// Whether the peer was being stopped gracefully.
     pub(crate) was_stopping: bool,
-    /// Whether the option `peer_down` is set. Then that option decides what this exit means for a passing test.
-    pub(crate) has_policy: bool,
+    /// What this exit means for a passing test, if the options of the peer decide that.
+    pub(crate) policy: Option<Crashes>,
     /// Whether the test knows about it, for example because a call failed with it or the test read the state.
     is_known: AtomicBool,
 }
@@ -27,7 +28,7 @@ impl UnexpectedExit {
     /// The exit of the peer `node` at this moment, without an explanation and without a policy.
     pub(crate) fn new(node: &str, reason: Reason) -> Self {
         let (node, is_known) = (node.to_owned(), AtomicBool::new(false));
-        Self { node, reason, explanation: None, at: Instant::now(), was_stopping: false, has_policy: false, is_known }
+        Self { node, reason, explanation: None, at: Instant::now(), was_stopping: false, policy: None, is_known }
     }
 
     pub(crate) fn is_crash(&self) -> bool {

@@ -53,6 +53,8 @@ pub(crate) enum BootPhase {
         last: Option<String>,
         /// Why it could never become ready.
         fault: Option<String>,
+        /// What to change, if the attempts showed that.
+        advice: Option<String>,
     },
     /// A node of Erlang had booted, but could not start for this reason.
     #[cfg(feature = "erlang")]
@@ -151,10 +153,11 @@ impl BootFailure {
             (BootPhase::Ready { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }
+            (BootPhase::Ready { advice: Some(advice), .. }, Reason::BootTimeout) => advice,
             (BootPhase::Ready { .. }, Reason::BootTimeout) => "raise `wait_boot`, or correct `ready`",
             (BootPhase::Refused, _) | (_, Reason::NoNode) => {
-                "for your own server, make `let _node = peer::node::enter();` the first line of its main; start any \
-                other program with `program`, not `exec`"
+                "for your own server, make `let _node = peer::node::enter();` the first line of its main, and set \
+                `ready`; start any other program with `program`, not `exec`"
             }
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
                 "its main must call `started()` on the value that `enter_booting()` returned"

@@ -59,6 +59,22 @@ pub enum PeerDown {
     Crash,
 }
 
+/// What happens if a test passes, but a linked peer crashed and the test did not notice.
+///
+/// ```
+/// let options = peer::StartOptions::new().crashes(peer::Crashes::Report);
+/// assert_eq!(options.to_string(), "{ crashes: Report }");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crashes {
+    /// The crash fails the test.
+    Fail,
+    /// The crash is reported, and the test passes.
+    Report,
+    /// The crash is ignored.
+    Ignore,
+}
+
 /// How [`Peer::stop`](crate::Peer::stop) stops a peer.
 ///
 /// Mirrors OTP's `shutdown`. Time-outs are at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A process that still runs

@@ -39,7 +39,8 @@ impl Ready {
     /// Ready as soon as the process runs.
     pub const Spawned: Self = Self(ReadyCondition::Spawned);
 
-    /// Ready when a line on standard output or standard error contains this text. The line need not be complete.
+    /// Ready when a line on standard output or standard error contains this text. The line need not be complete,
+    /// and its colours do not matter.
     pub fn Line(text: impl Into<String>) -> Self {
         Self(ReadyCondition::Line(text.into()))
     }

@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOptions};
 use crate::error::Error;
 use crate::name;
+use crate::setting;
 use crate::timeouts::{SHORTEST_SHUTDOWN, display};
 
 /// The range of `frame_limit`. The protocol needs the minimum, and a length has four bytes.
@@ -20,6 +21,10 @@ fn refuse(option: &str, value: impl Display, fault: impl Display) -> Result<(), 
 
 impl StartOptions {
     pub(crate) fn verify(&self) -> Result<(), Error> {
+        // A program without our harness has not checked them.
+        if let Some(problem) = setting::invalid_switches().next() {
+            return Err(Error::bad_option(problem));
+        }
         if let Some((name, fault)) = self.name.as_ref().and_then(|name| Some((name, name::fault(name)?))) {
             return refuse("name", format!("{name:?}"), fault);
         }
@@ -41,6 +46,7 @@ impl StartOptions {
         self.verify_erlang()?;
         self.verify_launcher()?;
         self.verify_program()?;
+        self.verify_ready()?;
         self.verify_directory()?;
         if !self.files.is_empty() && !self.own_dir {
             return refuse("files", format!("{:?}", self.files), "they need a directory: set `own_dir: true`");
@@ -182,8 +188,7 @@ impl StartOptions {
             if self.separate_stderr {
                 return refuse("separate_stderr", true, "only a `program` has separate outputs");
             }
-            let fault = "only a `program` needs it: a node reports when it has started";
-            return self.ready.as_ref().map_or(Ok(()), |ready| refuse("ready", ready, fault));
+            return Ok(());
         };
         if let Some(fault) = program.fault() {
             return refuse("program", program, fault);
@@ -212,10 +217,21 @@ impl StartOptions {
                 return refuse(option, value, format!("{fault}: remove it, or `program`"));
             }
         }
-        match &self.ready {
-            Some(ready) => ready.0.fault().map_or(Ok(()), |fault| refuse("ready", ready, fault)),
-            None => Ok(()),
-        }
+        Ok(())
+    }
+
+    fn verify_ready(&self) -> Result<(), Error> {
+        let Some(ready) = &self.ready else { return Ok(()) };
+        let fault = match ready.0 {
+            _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => {
+                Some("only a `program` or the server of `exec` needs it: this node reports when it has started")
+            }
+            ReadyCondition::Line(_) if !self.relays_console() => {
+                Some("with `detached: false`, the origin gets no output")
+            }
+            _ => ready.0.fault(),
+        };
+        fault.map_or(Ok(()), |fault| refuse("ready", ready, fault))
     }
 
     fn verify_host(&self) -> Result<(), Error> {

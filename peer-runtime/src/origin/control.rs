@@ -69,7 +69,7 @@ pub(super) struct New {
     pub(super) boot: Vec<u8>,
     pub(super) waiter: Option<BootWaiter>,
     pub(super) begun: Instant,
-    /// Set for a program that is not a node.
+    /// Set for a program, and for a node with the option `ready`.
     pub(super) readiness: Option<Arc<Readiness>>,
 }
 
@@ -107,6 +107,7 @@ struct Control {
     process: Arc<Process>,
     waiter: Option<BootWaiter>,
     begun: Instant,
+    /// Set until the peer is ready.
     readiness: Option<Arc<Readiness>>,
 }
 
@@ -121,7 +122,7 @@ pub(super) fn spawn(new: New) {
 
 async fn run(new: New) {
     let New { shared, mut ends, spawned, listener, reservation, spec, boot, waiter, begun, readiness } = new;
-    let Spawned { process, stdin, frames, console } = spawned;
+    let Spawned { process, stdin, frames, mut console } = spawned;
     let heard = Arc::new(AtomicBool::new(true));
     let mut control = Control { shared: Arc::clone(&shared), process, waiter, begun, readiness };
     control.step(&format!("spawned as os pid {}", shared.os_pid()));
@@ -142,7 +143,12 @@ async fn run(new: New) {
         tokio::join!(shared.outbox.drive(), shared.calls.expire(), beat(&shared, heartbeat, &heard, &events));
     });
     let mut tasks = Vec::new();
-    let attached = match &control.readiness {
+    let (of_node, of_program) = match control.shared.is_node() {
+        true => (control.readiness.as_ref(), None),
+        false => (None, control.readiness.as_ref()),
+    };
+    let observed = of_node.map_or(Ok(()), |ready| ready.observe(context.clone(), None, console.take(), &mut tasks));
+    let attached = match of_program {
         Some(readiness) => readiness.attach(context, stdin, frames, console, &mut tasks),
         #[cfg(feature = "erlang")]
         None if control.shared.options.erlang.is_some() => {
@@ -155,7 +161,7 @@ async fn run(new: New) {
         }
         None => context.attach(stdin, frames, console, listener, &boot, &mut tasks),
     };
-    let cause = match attached {
+    let cause = match observed.and(attached) {
         Ok(()) => control.watch(&mut inbox, &mut ends).await,
         Err(error) => Cause::Link(Some(Reason::Unheard(error.to_string()))),
     };
@@ -197,6 +203,8 @@ impl Control {
                 Some(event) = inbox.recv() => match event {
                     ConnectionEvent::Hello => self.step("hello received"),
                     ConnectionEvent::Started => self.started(),
+                    // Standard output and standard error can each report it.
+                    ConnectionEvent::Ready if self.readiness.take().is_none() => {}
                     ConnectionEvent::Ready => {
                         self.shared.started(&self.shared.node());
                         self.started();
@@ -223,6 +231,9 @@ impl Control {
     }
 
     fn started(&mut self) {
+        if self.shared.state() == PeerState::Booting {
+            return;
+        }
         self.step("started");
         if let Some(waiter) = self.waiter.take() {
             waiter.send(&self.shared.name, Ok(self.shared.node()));
@@ -298,7 +309,7 @@ impl Control {
                 true
             }
             Shutdown::Signal(signal, _) => self.ask_by(signal),
-            _ if self.readiness.is_some() => self.ask_by(Signal::Term),
+            _ if !self.shared.is_node() => self.ask_by(Signal::Term),
             Shutdown::Halt | Shutdown::HaltWithin(_) => self.shared.outbox.send(&message::small(&ToPeer::Halt)),
             Shutdown::Graceful(_) => self.shared.outbox.send(&message::small(&ToPeer::Shutdown)),
         };
@@ -422,7 +433,7 @@ impl Control {
     fn boot_error(&self, reason: &Reason, timeout: Duration) -> Error {
         let shared = &self.shared;
         let has_exec = shared.options.exec.is_some();
-        let phase = match &self.readiness {
+        let phase = match self.readiness.as_ref().filter(|_| !shared.is_node() || shared.hello.get().is_some()) {
             Some(readiness) => readiness.phase(),
             #[cfg(feature = "erlang")]
             None if shared.options.is_erlang()

@@ -16,7 +16,7 @@ use crate::state::PeerState;
 use crate::timeouts::{CALL, Deadline, display};
 
 /// The line that [`Peer::wait_for_line`](crate::Peer::wait_for_line) waits for: one that contains a text, or one for
-/// which a closure returns `true`.
+/// which a closure returns `true`. A line with colours is tried twice: without them, and then as it is.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -124,7 +124,7 @@ async fn wait(
     mut pattern: Option<LinePattern>,
     timeout: Duration,
 ) -> Result<Line, Error> {
-    let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| (pattern.matches)(line.text()));
+    let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| line.matches(&mut pattern.matches));
     let mut next = |complete| std::iter::from_fn(|| reader.lock().next_line(&peer.output, complete)).find(&mut is_it);
     let look = async {
         loop {

@@ -41,6 +41,16 @@ impl Line {
         &self.text
     }
 
+    /// Returns the text of the line without colours and other escape sequences.
+    pub fn plain_text(&self) -> String {
+        anstream::adapter::strip_str(&self.text).to_string()
+    }
+
+    /// Whether `accepts` accepts the line without its escape sequences, or else as it is.
+    pub(super) fn matches(&self, mut accepts: impl FnMut(&str) -> bool) -> bool {
+        (self.text.contains('\x1b') && accepts(&self.plain_text())) || accepts(&self.text)
+    }
+
     /// Returns when the first bytes of the line arrived, counted from the start of the process.
     pub fn time(&self) -> Duration {
         self.time

@@ -188,6 +188,9 @@ impl Peer {
     }
 
     /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
+    ///
+    /// A test that reads `Down` has noticed the crash, which then does not fail it. To log the state, print the `Peer`
+    /// with `{:?}`, which has no such effect.
     pub fn state(&self) -> PeerState {
         let shared = self.shared();
         let state = shared.state();
@@ -226,6 +229,16 @@ impl Peer {
             return Err(Error::new(crate::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
         self.handle.launch_spec.owner.make_short_dir(self.name())
+    }
+
+    /// Returns the port with this name, from the `ports` of `#[peer_test]` or [of the start](StartOptions::ports). It
+    /// stays the same over a restart.
+    ///
+    /// # Panics
+    /// If the peer has no port with this name.
+    #[track_caller]
+    pub fn port(&self, name: &str) -> u16 {
+        self.options().ports.get(name)
     }
 
     /// Returns the options that the peer was started with, its name included.

@@ -1,7 +1,8 @@
-//! Finds out when a program, which is not a node, is ready.
+//! Finds out when a program, or a server with the option `ready`, is ready.
 
 use std::fmt;
 use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,6 +34,9 @@ use line::Search;
 use port::connect;
 use probe::Probed;
 
+const SILENT: &str = "it has printed nothing, and may buffer its output: make it flush (`stdbuf -oL`, `python -u`), use \
+    `Ready::Tcp`, or raise `wait_boot`";
+
 #[derive(Debug)]
 pub(super) struct Readiness {
     sign: ReadyCondition,
@@ -47,6 +51,9 @@ struct Found {
     last: Option<String>,
     /// Why it can never become ready.
     fault: Option<String>,
+    has_printed: bool,
+    /// What to change if it does not become ready.
+    advice: Option<String>,
 }
 
 enum Look {
@@ -58,9 +65,9 @@ enum Look {
 }
 
 impl Readiness {
-    /// Checks what must be known before the program is spawned. Returns `None` for a node.
+    /// Checks what must be known before the program is spawned. Returns `None` for a node without `ready`.
     pub(super) async fn before(options: &StartOptions) -> Result<Option<Arc<Self>>, Error> {
-        if options.program.is_none() {
+        if options.program.is_none() && options.ready.is_none() {
             return Ok(None);
         }
         let ready = options.ready.clone().unwrap_or_default();
@@ -93,6 +100,17 @@ impl Readiness {
             context.shared.outbox.close();
             drop(stdin);
         }
+        self.observe(context, stdout, console, tasks)
+    }
+
+    /// Relays the output, and begins to check whether the peer is ready.
+    pub(super) fn observe(
+        self: &Arc<Self>,
+        context: ConnectionContext,
+        stdout: Option<OwnedFd>,
+        console: Option<OwnedFd>,
+        tasks: &mut Vec<JoinHandle<()>>,
+    ) -> io::Result<()> {
         let source = if stdout.is_some() { Source::Stderr } else { Source::Console };
         for (source, pipe) in [(Source::Console, stdout), (source, console)] {
             if let Some(pipe) = pipe {
@@ -116,6 +134,9 @@ impl Readiness {
             _ => None,
         };
         let seen = |bytes: &[u8]| {
+            if search.is_some() {
+                self.found.lock().has_printed = true;
+            }
             if search.as_mut().is_some_and(|search| search.is_in(bytes)) {
                 search = None;
                 context.report(ConnectionEvent::Ready);
@@ -163,7 +184,10 @@ impl Readiness {
                 match connected {
                     None => Look::Ended,
                     Some(Ok(())) => Look::Ready,
-                    Some(Err(error)) => Look::NotYet(format!("the last attempt to connect: {error}")),
+                    Some(Err(error)) => {
+                        self.check_ipv6(*at).await;
+                        Look::NotYet(format!("the last attempt to connect: {error}"))
+                    }
                 }
             }
             ReadyCondition::File(path) => match Stamp::of(&seen_from(options, path)) {
@@ -184,14 +208,25 @@ impl Readiness {
         }
     }
 
+    /// Notes a listener on `::1`, where a server that binds `localhost` often is.
+    async fn check_ipv6(&self, at: SocketAddr) {
+        let (port, is_known) = (at.port(), self.found.lock().advice.is_some());
+        if !is_known && at.ip() == Ipv4Addr::LOCALHOST && connect((Ipv6Addr::LOCALHOST, port).into()).await.is_ok() {
+            let advice = format!("[::1]:{port} has a listener: write `Ready::TcpAt(Ipv6Addr::LOCALHOST, {port})`");
+            self.found.lock().advice = Some(advice);
+        }
+    }
+
     async fn spawn(&self, context: &ConnectionContext, probe: &Exec) -> io::Result<Spawned> {
         let options = &context.shared.options;
         host::spawn_beside(options, launch::beside(probe, options)).await
     }
 
     pub(super) fn phase(&self) -> BootPhase {
-        let Found { last, fault } = &*self.found.lock();
-        BootPhase::Ready { waited_for: self.to_string(), last: last.clone(), fault: fault.clone() }
+        let Found { last, fault, has_printed, advice } = &*self.found.lock();
+        let is_silent = matches!(self.sign, ReadyCondition::Line(_)) && !has_printed && last.is_none();
+        let advice = if is_silent { Some(SILENT.to_owned()) } else { advice.clone() };
+        BootPhase::Ready { waited_for: self.to_string(), last: last.clone(), fault: fault.clone(), advice }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::io_thread;
 use crate::link::handshake::Hello;
 use crate::link::outbox::Outbox;
 use crate::mutex::Mutex;
-use crate::options::{Shutdown, StartOptions};
+use crate::options::{Crashes, Shutdown, StartOptions};
 use crate::owner::{Owner, PeerEvent};
 use crate::panic::RemoteBacktrace;
 use crate::process::Process;
@@ -92,6 +92,8 @@ pub(crate) struct PeerShared {
 #[derive(Debug)]
 struct Status {
     state: PeerState,
+    /// It is a node with the option `ready`, and has neither reported its start nor become ready.
+    awaits_both: bool,
     /// It is being stopped.
     ending: bool,
     /// Whether it is down, and `PeerDown::Continue` lets `stop` succeed once.
@@ -128,6 +130,7 @@ pub(super) struct Parts {
 impl PeerShared {
     pub(super) fn new(parts: Parts) -> (Arc<Self>, mpsc::UnboundedReceiver<End>) {
         let (ends, inbox) = mpsc::unbounded_channel();
+        let awaits_both = parts.options.program.is_none() && parts.options.ready.is_some();
         let shared = Self {
             name: parts.name,
             node: Mutex::new(parts.node),
@@ -138,7 +141,7 @@ impl PeerShared {
             options: parts.options,
             command_line: parts.command_line,
             frame_limit: parts.frame_limit,
-            status: Mutex::new(Status { state: PeerState::Booting, ending: false, kept: false }),
+            status: Mutex::new(Status { state: PeerState::Booting, awaits_both, ending: false, kept: false }),
             gone: watch::Sender::new(false),
             calls: PendingCalls::default(),
             history: History::default(),
@@ -200,7 +203,7 @@ impl PeerShared {
     pub(super) fn started(&self, node: &str) {
         *self.node.lock() = node.to_owned();
         let mut status = self.status.lock();
-        if status.state == PeerState::Booting {
+        if !std::mem::take(&mut status.awaits_both) && status.state == PeerState::Booting {
             status.state = PeerState::Running;
             self.history.add(ActivityKind::Boot, Arc::clone(&self.name), self.since);
         }
@@ -231,7 +234,7 @@ impl PeerShared {
         let mut exit = UnexpectedExit::new(&self.name, reason.clone());
         exit.explanation = self.explanation(reason);
         exit.at = self.exiting_since.get().copied().unwrap_or(at);
-        exit.has_policy = self.options.peer_down.is_some();
+        exit.policy = self.options.crashes.or(self.options.peer_down.map(|_| Crashes::Ignore));
         let exit = Arc::new(exit);
         // Set once: a peer ends once.
         let _ = self.exit.set(Arc::clone(&exit));
@@ -251,7 +254,7 @@ impl PeerShared {
             Some(limit) => Some(format!("it took longer than {}", display(limit))),
             None => self.explanation(&exit.reason),
         };
-        (exit.at, exit.was_stopping) = (at, true);
+        (exit.at, exit.was_stopping, exit.policy) = (at, true, self.options.crashes);
         if self.is_tool() && self.is_read.load(Ordering::Acquire) && matches!(exit.reason, Reason::Exited(_)) {
             exit.learn();
         }

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::printed_panics::PrintedPanic;
 use crate::mutex::Mutex;
+use crate::options::Crashes;
 use crate::unexpected_exit::UnexpectedExit;
 
 /// How many received panics are kept.
@@ -75,10 +76,10 @@ impl Incidents {
         self.0.lock().exits.iter().filter(|exit| !exit.is_known()).cloned().collect()
     }
 
-    /// The unknown exits that make an otherwise passing test fail.
-    pub(crate) fn unnoticed_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
+    /// The unknown exits that are crashes with this `policy`. Peers without a policy of their own have `default`.
+    pub(crate) fn unnoticed_crashes(&self, policy: Crashes, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
         let mut exits = self.unknown_exits();
-        exits.retain(|exit| exit.is_crash() && !exit.has_policy);
+        exits.retain(|exit| exit.is_crash() && exit.policy.unwrap_or(default) == policy);
         exits.sort_by_key(|exit| exit.at);
         exits
     }

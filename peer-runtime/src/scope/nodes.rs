@@ -4,6 +4,7 @@ use std::future::{Future, poll_fn};
 use std::ops::Deref;
 use std::pin::Pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use super::current::{self, start_link};
 use super::handle::Scope;
@@ -12,6 +13,7 @@ use crate::name;
 use crate::options::StartOptions;
 use crate::origin::{Peer, Start};
 use crate::registry::RemoteFn;
+use crate::timeouts::CALL;
 
 /// The nodes of a test: booted, linked, and named after the test.
 ///
@@ -69,7 +71,39 @@ impl Nodes {
         F: RemoteFn<A, M> + Copy,
         A: Clone,
     {
-        let mut calls: Vec<_> = self.iter().map(|node| (node.call(function, args.clone()), None)).collect();
+        self.try_call_all_within(CALL, function, args).await
+    }
+
+    /// Does what [`call_all`](Self::call_all) does, with this time limit in place of 5 s.
+    ///
+    /// # Errors
+    /// The same as `call_all`.
+    pub async fn call_all_within<F, A, M>(
+        &self,
+        timeout: Duration,
+        function: F,
+        args: A,
+    ) -> Result<Vec<F::Output>, Error>
+    where
+        F: RemoteFn<A, M> + Copy,
+        A: Clone,
+    {
+        self.try_call_all_within(timeout, function, args).await.into_iter().collect()
+    }
+
+    /// Does what [`try_call_all`](Self::try_call_all) does, with this time limit in place of 5 s.
+    pub async fn try_call_all_within<F, A, M>(
+        &self,
+        timeout: Duration,
+        function: F,
+        args: A,
+    ) -> Vec<Result<F::Output, Error>>
+    where
+        F: RemoteFn<A, M> + Copy,
+        A: Clone,
+    {
+        let mut calls: Vec<_> =
+            self.iter().map(|node| (node.call(function, args.clone()).timeout(timeout), None)).collect();
         poll_fn(|cx| {
             for (call, result) in &mut calls {
                 if result.is_none()

@@ -58,7 +58,7 @@ impl<E: Debug + 'static> Outcome for Result<(), E> {
 }
 
 impl BodyError {
-    pub(super) fn of<E: Debug + 'static>(error: E) -> Self {
+    pub(crate) fn of<E: Debug + 'static>(error: E) -> Self {
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::Failed {

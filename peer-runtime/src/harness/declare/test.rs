@@ -7,8 +7,10 @@ use std::time::Duration;
 use super::body::{BodyFuture, BodyResult};
 use super::group::Repeat;
 use super::inputs::{Inputs, Requirement};
+use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
-use crate::options::{Connection, StartOptions};
+use crate::failure::Failure;
+use crate::options::{Connection, Crashes, StartOptions};
 use crate::origin::Peer;
 use crate::registry::SourceLocation;
 
@@ -40,17 +42,6 @@ pub enum Leaks {
     Fail,
 }
 
-/// What happens if a test passes, but a linked peer crashed and the test did not notice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Crashes {
-    /// It fails the test.
-    Fail,
-    /// It is reported.
-    Report,
-    /// It is ignored.
-    Ignore,
-}
-
 /// Where the body of a test runs.
 #[derive(Clone, Copy, Debug)]
 pub enum Body {
@@ -59,6 +50,9 @@ pub enum Body {
     /// In every node of the test. The inputs contain the rank of the node.
     Everywhere(fn(&Inputs) -> BodyFuture<'_>),
 }
+
+/// Sets the start options of one node.
+type Configure = fn(StartOptions, &Member) -> Result<StartOptions, Failure>;
 
 /// Runs for each booted node of a test, with the rank of the node.
 pub(crate) type Each = fn(Peer, usize) -> Pin<Box<dyn Future<Output = BodyResult> + Send>>;
@@ -82,6 +76,10 @@ pub struct Test {
     pub connection: Connection,
     /// Sets further start options of its nodes.
     pub options: fn(StartOptions) -> StartOptions,
+    /// Sets the start options that differ between its nodes.
+    pub member_options: Option<Configure>,
+    /// The names of the ports that each of its nodes gets.
+    pub ports: &'static [&'static str],
     /// The releases that its nodes take in turn.
     pub versions: &'static [&'static str],
     /// Runs for each of its nodes, after the boot and after each restart.
@@ -123,6 +121,8 @@ impl Test {
         nodes: 0,
         connection: Connection::StandardIo,
         options: |options| options,
+        member_options: None,
+        ports: &[],
         versions: &[],
         each: None,
         timetrap: None,

@@ -7,11 +7,12 @@ use super::booting::Booting;
 use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
 use super::worker::{Job, Purpose, Worker};
-use crate::harness::declare::{Body, Crashes, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
+use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
 use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, passes};
 use crate::mutex::Mutex;
+use crate::options::Crashes;
 use crate::scope::{Scope, Show};
 use crate::timeouts;
 
@@ -241,18 +242,19 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink:
     if test.crashes == Crashes::Ignore {
         // This includes the nodes that the test shares with others.
         let exits = scope.outer().iter().flat_map(|group| group.incidents().unknown_exits());
-        exits.filter(|exit| exit.at >= scope.since()).for_each(|exit| exit.learn());
+        exits.filter(|exit| exit.at >= scope.since() && exit.policy.is_none()).for_each(|exit| exit.learn());
+    }
+    if !passes(test, outcome.fault.as_ref()) {
         return;
     }
-    let exits = scope.incidents().unnoticed_crashes();
-    if exits.is_empty() || !passes(test, outcome.fault.as_ref()) {
-        return;
-    }
-    if test.crashes == Crashes::Fail {
+    let exits = scope.incidents().unnoticed_crashes(Crashes::Fail, test.crashes);
+    if !exits.is_empty() {
         outcome.fault = Some(Fault::UnnoticedCrash(exits));
-        return;
     }
-    for exit in exits {
+    for exit in scope.and_outer().flat_map(|owner| {
+        let default = if owner.id() == scope.id() { test.crashes } else { Crashes::Fail };
+        owner.incidents().unnoticed_crashes(Crashes::Report, default)
+    }) {
         outcome.comments.push(exit.to_string());
         sink.note(&test.path(), Note::Crashed(exit));
     }

@@ -6,7 +6,7 @@ use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
 
 use crate::error::Error;
-use crate::harness::declare::{Each, Test};
+use crate::harness::declare::{BodyError, Each, Member, Test};
 use crate::harness::outcome::Fault;
 use crate::options::StartOptions;
 use crate::origin::{AfterRestart, Handle, Peer};
@@ -17,33 +17,23 @@ type Boot = Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>;
 
 /// The nodes of a test while they boot.
 pub(super) struct Booting {
-    boots: Vec<Boot>,
-    each: Option<Each>,
+    test: &'static Test,
+    scope: Scope,
+    /// `None` if start options are closures. They may block or panic, so they run on the thread of the test.
+    boots: Option<Result<Vec<Boot>, Fault>>,
 }
 
 impl Booting {
     /// Starts to boot the nodes of a test in its scope. The test needs no thread and no runtime yet.
-    pub(super) fn begin(test: &Test, scope: &Scope) -> Self {
-        let _entered = scope.enter();
-        let path = format!("{}::{}", test.module, test.name);
-        let options = (test.options)(StartOptions::new().connection(test.connection).own_dir(test.own_dirs));
-        let begin = |rank: u32| -> Boot {
-            let options = match test.versions {
-                [] => options.clone(),
-                versions => options.clone().release(versions[rank as usize % versions.len()]),
-            };
-            let mut boot: Boot = Box::pin(ct_peer(&path, options));
-            // The first poll starts the boot. `nodes` polls it again, and waits for it.
-            advance(&mut boot, &mut Context::from_waker(Waker::noop()));
-            boot
-        };
-        Self { boots: (0..test.nodes).map(begin).collect(), each: test.each }
+    pub(super) fn begin(test: &'static Test, scope: &Scope) -> Self {
+        Self { test, scope: scope.clone(), boots: test.member_options.is_none().then(|| start_all(test, scope)) }
     }
 
     /// Waits until all nodes have booted, and runs `each` for them.
-    pub(super) async fn nodes(mut self) -> Result<Nodes, Fault> {
+    pub(super) async fn nodes(self) -> Result<Nodes, Fault> {
+        let mut boots = self.boots.unwrap_or_else(|| start_all(self.test, &self.scope))?;
         let mut nodes = Vec::new();
-        let mut left = &mut self.boots[..];
+        let mut left = &mut boots[..];
         while let Some((boot, later)) = left.split_first_mut() {
             let booted = poll_fn(|cx| {
                 // A node of another release is spawned by the poll after its build, and this node may wait for it.
@@ -53,7 +43,7 @@ impl Booting {
             nodes.push(booted.await.map_err(Fault::Boot)?);
             left = later;
         }
-        if let Some(each) = self.each {
+        if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
                 each(node.clone(), rank).await.map_err(Fault::Returned)?;
                 node.after_restart(again(each, node.weak(), rank));
@@ -61,6 +51,26 @@ impl Booting {
         }
         Ok(Nodes::new(nodes))
     }
+}
+
+fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Fault> {
+    let _entered = scope.enter();
+    let common = (test.options)(StartOptions::new().connection(test.connection).own_dir(test.own_dirs));
+    let start = |member: &Member| {
+        let mut options = common.clone();
+        options.ports = member.ports().clone();
+        if let Some(configure) = test.member_options {
+            options = configure(options, member).map_err(|failure| Fault::Returned(BodyError::of(failure)))?;
+        }
+        if !test.versions.is_empty() {
+            options = options.release(test.versions[member.rank() % test.versions.len()]);
+        }
+        let mut boot: Boot = Box::pin(ct_peer(&test.whole_path(), options));
+        // The first poll starts the boot. `nodes` polls it again, and waits for it.
+        advance(&mut boot, &mut Context::from_waker(Waker::noop()));
+        Ok(boot)
+    };
+    Member::plan(test.nodes, test.ports).map_err(Fault::Boot)?.iter().map(start).collect()
 }
 
 /// Polls a boot, and keeps its result for the next poll.

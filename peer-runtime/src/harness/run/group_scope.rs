@@ -9,6 +9,7 @@ use super::worker::{Job, Purpose, Worker};
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, Peers};
+use crate::options::Crashes;
 use crate::scope::{self, Scope, Show};
 use crate::timeouts;
 
@@ -75,7 +76,8 @@ impl GroupScope {
     pub(super) fn unnoticed_crash(&mut self) -> Option<Box<AttemptOutcome>> {
         // A peer may have exited a moment ago.
         scope::settle(self.scope());
-        let exits = Some(self.scope().incidents().unnoticed_crashes()).filter(|exits| !exits.is_empty())?;
+        let exits = Some(self.scope().incidents().unnoticed_crashes(Crashes::Fail, Crashes::Fail))
+            .filter(|exits| !exits.is_empty())?;
         let peers = Peers::of(self.scope());
         Some(Box::new(AttemptOutcome { peers, ..*self.failed(Fault::UnnoticedCrash(exits), Duration::ZERO) }))
     }

@@ -1,26 +1,30 @@
 //! A text in the output that shows that a program is ready.
 
-/// Searches output that arrives in pieces.
+use anstream::adapter::StripBytes;
+
+/// Searches output that arrives in pieces, both without its escape sequences and as it is.
 pub(super) struct Search {
     text: Vec<u8>,
+    strip: StripBytes,
     /// The end of the earlier pieces, where the text may have begun.
-    rest: Vec<u8>,
+    plain: Vec<u8>,
+    raw: Vec<u8>,
 }
 
 impl Search {
     pub(super) fn new(text: &str) -> Self {
-        Self { text: text.as_bytes().to_vec(), rest: Vec::new() }
+        Self { text: text.as_bytes().to_vec(), strip: StripBytes::new(), plain: Vec::new(), raw: Vec::new() }
     }
 
     pub(super) fn is_in(&mut self, bytes: &[u8]) -> bool {
-        self.rest.extend_from_slice(bytes);
+        self.strip.strip_next(bytes).for_each(|plain| self.plain.extend_from_slice(plain));
+        self.raw.extend_from_slice(bytes);
         // `verify` refuses an empty text.
         let length = self.text.len().max(1);
-        if self.rest.windows(length).any(|part| part == self.text) {
-            return true;
-        }
-        let done = self.rest.len().saturating_sub(length - 1);
-        self.rest.drain(..done);
-        false
+        [&mut self.plain, &mut self.raw].into_iter().any(|rest| {
+            let is_found = rest.windows(length).any(|part| part == self.text);
+            rest.drain(..rest.len().saturating_sub(length - 1));
+            is_found
+        })
     }
 }

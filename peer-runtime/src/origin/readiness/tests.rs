@@ -56,3 +56,14 @@ fn a_text_is_found_wherever_it_is_cut() {
     assert!(found(&["a", "b", "a", "c"]));
     assert!(!found(&["ab", "\nac", "abca", "bca", "bxac"]));
 }
+
+#[test]
+fn colours_do_not_hide_a_text_wherever_they_are_cut() {
+    let line = "\x1b[32mINFO\x1b[0m größe \x1b[3mport\x1b[0m\x1b[2m=\x1b[0m7000".as_bytes();
+    for text in ["INFO größe port=7000", "\x1b[32mINFO"] {
+        for size in 1..line.len() {
+            let mut search = Search::new(text);
+            assert!(line.chunks(size).any(|piece| search.is_in(piece)), "{text:?} in pieces of {size}");
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The named ports of a peer.
+
+/// Names and numbers, in the order in which they were declared.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NamedPorts(pub(crate) Vec<(String, u16)>);
+
+impl NamedPorts {
+    /// Panics for an unknown name, which is a typing error in the test.
+    #[track_caller]
+    pub(crate) fn get(&self, name: &str) -> u16 {
+        let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {
+            let known: Vec<_> = self.0.iter().map(|(known, _)| known).collect();
+            panic!("this node has no port {name:?}: add it to `ports`, which has {known:?}")
+        };
+        *port
+    }
+}
