@@ -22,6 +22,8 @@ mod own_stack;
 mod ptrace;
 mod signals;
 mod start;
+#[cfg(feature = "stacks")]
+mod tcp_info;
 mod waker;
 
 pub(crate) use addresses::addresses;
@@ -42,6 +44,8 @@ pub(crate) use signals::{SignalFd, block_signals, close_from, handles, next_ende
 #[cfg(feature = "erlang")]
 pub(crate) use start::set_variable;
 pub(crate) use start::{Constructor, Start, before_main, remove_variable};
+#[cfg(feature = "stacks")]
+pub(crate) use tcp_info::tcp_silence;
 pub(crate) use waker::poll_observed;
 
 /// Ends the process at once: no destructor, no `atexit` handler, nothing that could block.

@@ -59,7 +59,7 @@ impl Incidents {
     }
 
     /// Removes the panics that a caller received as an error, and those after the beginning of the scope's end.
-    pub(super) fn retain_unknown(&self, panics: &mut Vec<PrintedPanic>) {
+    pub(crate) fn retain_unknown(&self, panics: &mut Vec<PrintedPanic>) {
         let state = self.0.lock();
         let mut received = state.received_panics.clone();
         panics.retain(|panic| {
