@@ -330,13 +330,13 @@ impl fmt::Display for Error {
             (Some(node), None) => write!(f, "{operation} on node `{node}`")?,
             (None, _) => f.write_str(&operation)?,
         }
-        write!(f, " failed: {}", sanitize::text(what).replace('\n', "\n  "))?;
+        write!(f, " failed: {}", sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  "))?;
         if let Some(hint) = hint {
             write!(f, "\n  help: {hint}")?;
         }
         if let Some(output) = output {
             f.write_str("\n  last output of the node:")?;
-            for line in sanitize::text(output).lines() {
+            for line in sanitize::for_job(&sanitize::text(output)).lines() {
                 write!(f, "\n    | {line}")?;
             }
         }

@@ -14,6 +14,8 @@ mod describe;
 mod erlang;
 mod executable;
 mod faults;
+#[cfg(feature = "harness")]
+mod footprint;
 mod handle;
 mod heartbeat;
 mod history;
@@ -36,6 +38,8 @@ pub use call::Call;
 pub(crate) use describe::{Description, Snapshot};
 #[cfg(feature = "erlang")]
 pub use erlang::Eval;
+#[cfg(feature = "harness")]
+pub(crate) use footprint::Footprint;
 pub(crate) use handle::{Adopter, AfterRestart, Handle};
 #[cfg(feature = "harness")]
 pub(crate) use history::Activity;

@@ -18,6 +18,19 @@ pub(crate) fn colored(text: &str) -> Cow<'_, str> {
     sanitize(text, true)
 }
 
+/// In a job of GitHub Actions, breaks what the runner would take for a workflow command: `##[` anywhere, and `::` at
+/// the beginning of a line, also after white space.
+pub(crate) fn for_job(text: &str) -> Cow<'_, str> {
+    if !crate::setting::is_on("GITHUB_ACTIONS") {
+        return Cow::Borrowed(text);
+    }
+    let broken = |line: &str| {
+        let is_command = line.trim_start().strip_prefix("::").is_some_and(|rest| rest.contains("::"));
+        line.replacen("::", ": :", is_command.into()).replace("##[", "## [")
+    };
+    text.split_inclusive('\n').map(broken).collect()
+}
+
 fn sanitize(text: &str, keep_colors: bool) -> Cow<'_, str> {
     if !text.contains(|c| is_unsafe(c) && c != '\n') {
         return Cow::Borrowed(text);

@@ -51,7 +51,16 @@ pub(crate) const RUNNER_GONE: Duration = Duration::from_millis(500);
 /// order; more than its nested cleanup takes.
 pub(crate) const RUNNER_INTERRUPTED: Duration = Duration::from_secs(30);
 /// From an interrupt until all cleanup has ended. Each cleanup gets half of the remaining time.
-const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
+pub(crate) const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
+/// A SIGTERM this soon after an interrupt repeats it: `timeout` signals both its child and the process group.
+#[cfg(feature = "harness")]
+pub(crate) const SAME_INTERRUPT: Duration = Duration::from_secs(1);
+/// How long a failed attempt may copy files into its bundle.
+#[cfg(feature = "harness")]
+pub(crate) const COPY_FILES: Duration = Duration::from_secs(2);
+/// How much earlier than the recorded start of a process its first file may be dated.
+#[cfg(feature = "harness")]
+pub(crate) const FILE_TIME: Duration = Duration::from_millis(100);
 /// After an interrupt: how long the run waits for a thread that blocks, and the least time for each cleanup.
 pub(crate) const BLOCKED_INTERRUPTED: Duration = Duration::from_millis(500);
 /// The time for a cleanup that starts now, after an interrupt at `at` on the clock of [`now`].

@@ -60,7 +60,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("origin", &["wire", "sys", "stacks", "process", "link", "launch", "host", "registry"]),
     ("scope", &["wire", "sys", "resources", "process", "link", "launch", "host", "registry", "node", "origin"]),
     ("slots", &["wire", "sys"]),
-    ("bundle", &["process", "tree"]),
+    ("bundle", &["process", "tree", "resources", "origin"]),
     (
         "harness",
         &[

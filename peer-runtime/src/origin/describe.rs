@@ -137,6 +137,12 @@ impl Snapshot {
         all
     }
 
+    /// What a bundle needs to find its files.
+    #[cfg(feature = "harness")]
+    pub(crate) fn footprint(&self) -> super::footprint::Footprint {
+        super::footprint::Footprint::of(&self.shared, self.state(), self.at)
+    }
+
     /// Whether it waits for other nodes.
     pub(crate) fn is_at_barrier(&self) -> bool {
         !self.barriers.is_empty()

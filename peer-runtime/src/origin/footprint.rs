@@ -1,0 +1,47 @@
+//! Where a peer may have left files.
+
+use std::path::PathBuf;
+use std::time::{Instant, SystemTime};
+
+use super::shared::PeerShared;
+use crate::options::EnvValue;
+use crate::state::PeerState;
+use crate::timeouts::FILE_TIME;
+
+pub(crate) struct Footprint {
+    pub(crate) name: String,
+    /// `None` on another host.
+    pub(crate) pid: Option<u32>,
+    pub(crate) state: PeerState,
+    /// When it had this state.
+    pub(crate) at: Instant,
+    /// No file that it wrote is older.
+    pub(crate) since: SystemTime,
+    pub(crate) program: PathBuf,
+    /// Its working directory at the start.
+    pub(crate) directory: PathBuf,
+    /// Its arguments and variables, read as paths.
+    pub(crate) named: Vec<PathBuf>,
+}
+
+impl Footprint {
+    pub(super) fn of(shared: &PeerShared, state: PeerState, at: Instant) -> Self {
+        let mut directory = std::env::current_dir().unwrap_or_default();
+        directory.extend(&shared.options.current_dir);
+        let values = shared.options.env.iter().filter_map(|(_, value)| match value {
+            EnvValue::Set(value) => Some(value),
+            EnvValue::Remove => None,
+        });
+        let words = shared.command_line.iter().skip(1).chain(values).filter_map(|word| word.to_str());
+        Self {
+            name: shared.name.to_string(),
+            pid: (shared.process.is_here() && shared.check_here("").is_ok()).then(|| shared.os_pid()),
+            state,
+            at,
+            since: SystemTime::now() - shared.since.elapsed() - FILE_TIME,
+            program: shared.command_line.first().map(PathBuf::from).unwrap_or_default(),
+            named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),
+            directory,
+        }
+    }
+}
