@@ -100,12 +100,12 @@ pub use barrier::Barrier;
 /// ```
 #[cfg(feature = "erlang")]
 pub mod erlang {
-    pub use crate::dist::{Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node};
+    pub use crate::dist::{Caller, Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node};
     pub use crate::error::{Class, Exception};
     pub use crate::node::otp::{own_node, raise};
     pub use crate::options::Erlang;
     pub use crate::origin::Eval;
-    pub use crate::term::{Atom, Charlist, InvalidTerm, Pairs, Pid, Reference, Term};
+    pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
 }
 pub use error::Error;
 pub use eventually::{Look, eventually};

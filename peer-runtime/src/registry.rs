@@ -102,7 +102,9 @@ pub(crate) fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Re
         }
         Function::Named { module, name, .. } => {
             let is_in = |function: &RemoteFunction| {
-                function.module == *module || (!module.is_empty() && function.erlang == *module)
+                function.module == *module
+                    || (!function.erlang.is_empty()
+                        && [*module, module.trim_start_matches("Elixir.")].contains(&function.erlang))
             };
             first_two(all.iter().filter(|(function, _)| function.name == *name && is_in(function)))
         }

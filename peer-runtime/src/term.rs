@@ -21,7 +21,7 @@ mod value;
 pub(crate) mod writer;
 
 pub use error::InvalidTerm;
-pub use value::{Atom, Charlist, Pairs, Pid, Reference, Term};
+pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
 
 use reader::{DEPTH_OF_VALUES, Fault, LONGEST_ATOM, Reader, Token};
 
@@ -89,7 +89,13 @@ pub(crate) fn characters(chars: &[u8]) -> Option<String> {
     while left > 0 {
         left -= 1;
         match reader.next().ok()? {
-            Token::Binary(bytes) => text.push_str(&String::from_utf8_lossy(bytes)),
+            // The encoding of a request does not decide: `file:write/2` sends UTF-8 as `latin1`.
+            Token::Binary(bytes) => {
+                for chunk in bytes.utf8_chunks() {
+                    text.push_str(chunk.valid());
+                    text.extend(chunk.invalid().iter().map(|byte| char::from(*byte)));
+                }
+            }
             Token::Text(bytes) => text.extend(bytes.iter().map(|byte| char::from(*byte))),
             Token::Integer(char) => text.push(char::from_u32(u32::try_from(char).ok()?)?),
             Token::List(items) => left += items + 1,
@@ -120,7 +126,7 @@ fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
 /// Appends a serde value as a term without its version. An error leaves `out` unchanged.
 pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
-    ser::Serializer::new(out).add(value).map_err(|error| {
+    ser::Serializer::new(out).add_checked(value).map_err(|error| {
         out.truncate(before);
         error.to_string()
     })

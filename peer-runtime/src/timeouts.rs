@@ -127,9 +127,9 @@ pub(crate) const PROBE_AGAIN: Duration = Duration::from_millis(50);
 pub(crate) const ANSWER: Duration = Duration::from_secs(1);
 /// One run of a program's probe; then it is killed.
 pub(crate) const PROBE: Duration = Duration::from_secs(5);
-/// The start of an application in a node of Erlang.
+/// A command before the start of an Erlang node: a shim that names its installation, or the `env.sh` of a release.
 #[cfg(feature = "erlang")]
-pub(crate) const APPLICATION: Duration = Duration::from_secs(60);
+pub(crate) const ERLANG_TOOL: Duration = Duration::from_secs(30);
 /// The text of an exception, which the node of Erlang makes itself.
 #[cfg(feature = "erlang")]
 pub(crate) const EXCEPTION_TEXT: Duration = Duration::from_secs(2);

@@ -7,13 +7,13 @@ use tokio::sync::mpsc::unbounded_channel;
 
 use super::cluster::Cluster;
 use super::control::Control;
-use super::encoded::{atom, list, tuple};
+use super::encoded::{atom, list, term, tuple};
 use super::functions::{Done, Functions, Invocation, Outcome, invocation, rpc_reply};
-use super::gen_server::{self, Request, tagged};
+use super::gen_server::{Caller, Request, tagged};
 use super::table::{Event, Sent};
 use crate::io_thread;
 use crate::term::reader::{Fault, Reader};
-use crate::term::{Atom, Pid, Term};
+use crate::term::{Atom, Term};
 
 /// The functions about nodes. It passes other calls on.
 pub(super) struct BuiltIn {
@@ -51,10 +51,10 @@ pub(super) fn about_nodes(
     let answer = match (module, function, arguments) {
         ("erlang", "node", []) => atom(cluster.own.name.as_str()),
         ("erlang", "is_alive", []) => is(true),
-        ("erlang", "nodes", [] | [_]) => {
-            let nodes: Vec<_> = cluster.nodes().iter().map(|node| atom(node.as_str())).collect();
-            list(&nodes.iter().map(Vec::as_slice).collect::<Vec<_>>())
-        }
+        ("erlang", "get_cookie", []) => atom(&cluster.own.cookie),
+        ("net_kernel", "get_net_ticktime", []) => term(&Term::new(&cluster.ticktime.as_secs()).ok()?),
+        ("erlang", "nodes", []) => term(&Term::new(&cluster.nodes()).ok()?),
+        ("erlang", "nodes", [kinds]) => term(&nodes(kinds, &cluster.own.name, cluster.nodes())?),
         ("erlang", "disconnect_node", [Term::Atom(node)]) => {
             is(cluster.disconnect(node, "another node has asked for it"))
         }
@@ -71,6 +71,23 @@ pub(super) fn about_nodes(
         _ => return None,
     };
     Some(Box::pin(std::future::ready(answer)))
+}
+
+/// What `erlang:nodes/1` returns in a hidden node. `None` for an invalid argument.
+pub(crate) fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
+    let kinds = if let Term::List(kinds) = kinds { kinds } else { std::slice::from_ref(kinds) };
+    let (mut has_own, mut has_others) = (false, false);
+    for kind in kinds {
+        match kind.get::<Atom>().ok()?.as_str() {
+            "this" => has_own = true,
+            "hidden" | "connected" => has_others = true,
+            "known" => (has_own, has_others) = (true, true),
+            "visible" => {}
+            _ => return None,
+        }
+    }
+    let others = connected.into_iter().filter(|_| has_others);
+    Some(Term::List(has_own.then(|| own.clone()).into_iter().chain(others).map(Term::Atom).collect()))
 }
 
 /// Starts the servers `rex`, for `rpc`, and `net_kernel`, for `net_adm:ping/1`.
@@ -97,7 +114,7 @@ fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Fault> {
     match Request::read(message) {
         Request::Call { from, tag, request } => {
             let Some((name, mut parts)) = tagged(request) else { return Ok(()) };
-            let answer = answer(cluster, from, tag.to_vec());
+            let answer = answer(cluster, Caller(from, Term::decode(tag)?));
             match name.as_str() {
                 "is_auth" => answer(&atom("yes")),
                 "call" | "block_call" => {
@@ -140,10 +157,10 @@ fn call(parts: &mut Reader<'_>) -> Result<Invocation, Fault> {
 }
 
 /// Sends the answer to a call.
-fn answer(cluster: &Arc<Cluster>, from: Pid, tag: Vec<u8>) -> impl FnOnce(&[u8]) + Send + 'static {
+fn answer(cluster: &Arc<Cluster>, caller: Caller) -> impl FnOnce(&[u8]) + Send + 'static {
     let cluster = cluster.clone();
     move |reply| {
-        let reply = gen_server::reply(&tag, reply);
-        cluster.route(vec![Sent::new(&from, Control::Send { to: from.clone() }, reply)]);
+        // Any process of this node can be the sender.
+        cluster.route(cluster.user.get().map(|sender| caller.reply(sender, reply)).into_iter().collect());
     }
 }

@@ -14,7 +14,7 @@ use super::connection::Connection;
 use super::control::{self, Control, Item, Spawn};
 use super::encoded::atom;
 use super::functions::{Done, Functions, Invocation, Task};
-use super::handshake::Identity;
+use super::handshake::{Capabilities, Identity};
 use super::peers::{Next, Peers};
 use super::table::{Event, Sent, Table};
 use super::{epmd, socket};
@@ -26,8 +26,8 @@ use crate::timeouts::{self, Deadline, HANDSHAKE, ROOM};
 
 pub(super) struct Cluster {
     pub(super) own: Identity,
-    pub(super) epmd_port: u16,
-    ticktime: Duration,
+    pub(super) lookup: epmd::Lookup,
+    pub(super) ticktime: Duration,
     /// The processes of this node.
     pub(super) table: Mutex<Table>,
     /// The process that prints for functions that this node has called on others.
@@ -72,7 +72,7 @@ impl Cluster {
     /// Creates the node. `functions` gets a handle to it.
     pub(super) fn new(
         own: Identity,
-        epmd_port: u16,
+        lookup: epmd::Lookup,
         ticktime: Duration,
         functions: impl FnOnce(Weak<Self>) -> Box<dyn Functions>,
     ) -> Arc<Self> {
@@ -80,7 +80,7 @@ impl Cluster {
             let table = Mutex::new(Table::new(own.name.clone(), own.creation));
             let (peers, monitors) = Default::default();
             let user = OnceLock::new();
-            Self { own, epmd_port, ticktime, table, user, peers, functions: functions(this.clone()), monitors }
+            Self { own, lookup, ticktime, table, user, peers, functions: functions(this.clone()), monitors }
         })
     }
 
@@ -125,9 +125,9 @@ impl Cluster {
 
     async fn dial(self: Arc<Self>, node: &Atom, attempt: u64) {
         let deadline = Deadline::after(HANDSHAKE);
-        let dialled = connect::dial(&self.own, &self.peers, node, attempt, self.epmd_port);
+        let dialled = connect::dial(&self.own, &self.peers, node, attempt, self.lookup);
         let error = match io_thread::within(deadline, dialled).await {
-            Some(Ok(Some(stream))) => return self.serve(node, attempt, stream).await,
+            Some(Ok(Some((stream, capabilities)))) => return self.serve(node, attempt, stream, capabilities).await,
             Some(Err(error)) => error,
             // The node connects to this one at the same time, and its connection counts.
             Some(Ok(None)) => {
@@ -149,14 +149,14 @@ impl Cluster {
         if let Some(Ok(Some(accepted))) = accepted.await {
             // If this fails, reading fails, too.
             let _ = socket::write(&accepted.stream, &accepted.acknowledgement).await;
-            self.serve(&accepted.node, accepted.attempt, accepted.stream).await;
+            self.serve(&accepted.node, accepted.attempt, accepted.stream, accepted.capabilities).await;
         }
     }
 
     /// Runs a connection until it ends.
-    async fn serve(self: Arc<Self>, node: &Atom, attempt: u64, stream: TcpStream) {
+    async fn serve(self: Arc<Self>, node: &Atom, attempt: u64, stream: TcpStream, capabilities: Capabilities) {
         let connection = match stream.into_std() {
-            Ok(stream) => Arc::new(Connection::new(stream)),
+            Ok(stream) => Arc::new(Connection::new(stream, capabilities)),
             Err(error) => {
                 return self.peers.lock().fail(node, attempt, &failed(node, ErrorKind::Io, error.to_string()));
             }
@@ -181,8 +181,16 @@ impl Cluster {
             }
             received.is_ok()
         };
-        let reason = connection.serve(self.ticktime, receive).await;
+        let reason = connection.serve(self.ticktime, || self.probe(node), receive).await;
         self.lose(node, Some(&connection), &reason);
+    }
+
+    /// Makes a node send something: it answers a monitor for an unknown name at once.
+    fn probe(self: &Arc<Self>, node: &Atom) {
+        let Some(from) = self.user.get().cloned() else { return };
+        let (item, reference) = (Item::Name(Atom::new("$peer_probe")), self.table.lock().reference());
+        let control = Control::Monitor { from, item, reference };
+        self.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
     }
 
     /// Closes the connection to a node. Returns whether there was one.
@@ -225,11 +233,16 @@ impl Cluster {
             // The function starts now, and its result often follows within microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
             let send = if is_start { Connection::send_with_next } else { Connection::send };
-            let is_sent = connection.is_some_and(|connection| {
-                control.frame(&payload).is_some_and(|head| send(&connection, &head, &payload))
-            });
+            let is_supported = !matches!(control, Control::Spawn(_))
+                || connection.as_ref().is_none_or(|connection| connection.capabilities.has(Capabilities::SPAWN));
+            let is_sent = is_supported
+                && connection.is_some_and(|connection| {
+                    control
+                        .frame(&payload, connection.capabilities)
+                        .is_some_and(|head| send(&connection, &head, &payload))
+                });
             if !is_sent && let Some(answer) = control.unreachable() {
-                left.extend(self.receive(answer, atom("noconnection")));
+                left.extend(self.receive(answer, atom(if is_supported { "noconnection" } else { "notsup" })));
             }
         }
     }
@@ -327,7 +340,7 @@ impl Cluster {
 
     /// The names at the EPMD of this node.
     pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
-        let address = SocketAddr::from(([127, 0, 0, 1], self.epmd_port));
+        let address = SocketAddr::from(([127, 0, 0, 1], self.lookup.epmd_port));
         let names = io_thread::run(async move { epmd::names(address).await }).await;
         let failed = |error| Error::new(ErrorKind::Io, "asking EPMD for its names", format!("{address}: {error}"));
         names.unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into())).map_err(failed)

@@ -5,11 +5,12 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpStream;
 
-use super::handshake::{self, Identity, Introduction, Status};
+use super::handshake::{self, Capabilities, Identity, Introduction, Status};
 use super::peers::Peers;
 use super::{epmd, socket};
 use crate::error::{Error, ErrorKind};
 use crate::mutex::Mutex;
+use crate::name;
 use crate::term::Atom;
 
 const OTHER_COOKIE: &str = "give both nodes the same cookie: `-setcookie`, or `NodeOptions::cookie`";
@@ -29,7 +30,7 @@ fn lost(node: &Atom, step: &str, error: &io::Error) -> Error {
 }
 
 /// The address of the host in a node's name.
-pub(super) async fn address(host: &str) -> io::Result<IpAddr> {
+pub(crate) async fn address(host: &str) -> io::Result<IpAddr> {
     if host == "localhost" {
         return Ok(Ipv4Addr::LOCALHOST.into());
     }
@@ -48,16 +49,20 @@ pub(super) async fn dial(
     peers: &Mutex<Peers>,
     node: &Atom,
     attempt: u64,
-    epmd_port: u16,
-) -> Result<Option<TcpStream>, Error> {
+    lookup: epmd::Lookup,
+) -> Result<Option<(TcpStream, Capabilities)>, Error> {
     let Some((name, host)) = node.as_str().split_once('@') else {
         let hint = "write the name of a node as `name@host`";
         return Err(failed(node, ErrorKind::BadOption, "its name has no host").hint(hint));
     };
     let unknown = |error| failed(node, ErrorKind::NoConnection(None), format!("cannot resolve `{host}`: {error}"));
     let address = address(host).await.map_err(unknown)?;
-    let epmd = SocketAddr::new(address, epmd_port);
-    let port = epmd::find(epmd, name).await.map_err(|error| {
+    let epmd = SocketAddr::new(address, lookup.epmd_port);
+    let found = match epmd::find(epmd, name).await {
+        Ok(None) | Err(_) if lookup.node_port.is_some() => Ok(lookup.node_port),
+        found => found,
+    };
+    let port = found.map_err(|error| {
         failed(node, ErrorKind::NoConnection(None), format!("EPMD at {epmd} did not answer: {error}"))
             .hint("both nodes need the same EPMD: start the other one with ERL_EPMD_PORT, see `Node::epmd_port`")
     })?;
@@ -78,7 +83,7 @@ async fn greet(
     node: &Atom,
     attempt: u64,
     stream: TcpStream,
-) -> Result<Option<TcpStream>, Error> {
+) -> Result<Option<(TcpStream, Capabilities)>, Error> {
     let send = async |message: &[u8], step: &str| {
         socket::write(&stream, message).await.map_err(|error| lost(node, step, &error))
     };
@@ -119,14 +124,14 @@ async fn greet(
         return Err(strange(format!("the node at its port is `{}`", theirs.name.as_str())));
     }
     let ours = handshake::challenge();
-    let reply = handshake::reply(&own.cookie, theirs.challenge.unwrap_or_default(), ours);
+    let reply = handshake::reply(own.cookie_for(&theirs.name), theirs.challenge.unwrap_or_default(), ours);
     let step = "when this node proved that it knows the cookie";
     send(&reply, step).await?;
     let acknowledgement = receive(step).await.map_err(|error| error.hint(OTHER_COOKIE))?;
-    if !handshake::check_acknowledgement(&own.cookie, ours, &acknowledgement) {
+    if !handshake::check_acknowledgement(own.cookie_for(&theirs.name), ours, &acknowledgement) {
         return Err(strange("it has another cookie".to_owned()).hint(OTHER_COOKIE));
     }
-    Ok(Some(stream))
+    Ok(Some((stream, theirs.capabilities)))
 }
 
 /// A node that has connected, and has proved that it knows the cookie.
@@ -135,6 +140,7 @@ pub(super) struct Accepted {
     pub(super) node: Atom,
     pub(super) attempt: u64,
     pub(super) stream: TcpStream,
+    pub(super) capabilities: Capabilities,
     /// The last message of the handshake.
     pub(super) acknowledgement: Vec<u8>,
 }
@@ -157,13 +163,19 @@ impl Drop for Admitted<'_> {
 /// The handshake of the node that accepts. Returns `None` for a caller that does not become a connection.
 pub(super) async fn accept(own: &Identity, peers: &Mutex<Peers>, stream: TcpStream) -> io::Result<Option<Accepted>> {
     stream.set_nodelay(true)?;
-    let Some(theirs) = Introduction::read(&socket::read(&stream).await?, false) else { return Ok(None) };
+    let Some(mut theirs) = Introduction::read(&socket::read(&stream).await?, false) else { return Ok(None) };
+    let wants_name = theirs.capabilities.has(Capabilities::NAME_ME);
+    if wants_name {
+        theirs.name = Atom::new(format!("{}@{}", name::random_name("dynamic"), theirs.name.as_str()));
+    }
     let (status, attempt) = match theirs.fault() {
         Some(_) => (Status::NotAllowed, None),
         None => peers.lock().admit(&own.name, &theirs.name),
     };
     let admitted = attempt.map(|attempt| Admitted { peers, node: &theirs.name, attempt });
-    socket::write(&stream, &status.message()).await?;
+    let answer =
+        if wants_name && status == Status::Ok { handshake::named(theirs.name.as_str()) } else { status.message() };
+    socket::write(&stream, &answer).await?;
     let Some(admitted) = admitted else { return Ok(None) };
     if status == Status::Alive && socket::read(&stream).await? != handshake::replaces(true) {
         return Ok(None);
@@ -171,9 +183,15 @@ pub(super) async fn accept(own: &Identity, peers: &Mutex<Peers>, stream: TcpStre
     let ours = handshake::challenge();
     socket::write(&stream, &Introduction::message(own, Some(ours))).await?;
     let reply = socket::read(&stream).await?;
-    let Some(challenge) = handshake::check_reply(&own.cookie, ours, &reply) else { return Ok(None) };
+    let Some(challenge) = handshake::check_reply(own.cookie_for(&theirs.name), ours, &reply) else { return Ok(None) };
     let attempt = admitted.attempt;
     std::mem::forget(admitted);
-    let acknowledgement = handshake::acknowledgement(&own.cookie, challenge);
-    Ok(Some(Accepted { node: theirs.name.clone(), attempt, stream, acknowledgement }))
+    let acknowledgement = handshake::acknowledgement(own.cookie_for(&theirs.name), challenge);
+    Ok(Some(Accepted {
+        node: theirs.name.clone(),
+        attempt,
+        stream,
+        capabilities: theirs.capabilities,
+        acknowledgement,
+    }))
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::control::LARGEST;
+use super::handshake::Capabilities;
 use super::readers;
 use crate::mutex::Mutex;
 use crate::timeouts::{self, Deadline, NEXT_FRAME, TICK_ANSWER};
@@ -20,11 +21,14 @@ const FULL: usize = 1 << 20;
 const TICK: [u8; 4] = [0; 4];
 /// After so many quarters of the ticktime without a byte, the other node counts as lost.
 const SILENT: u32 = 4;
+/// How the reason begins in that case.
+pub(crate) const WAS_SILENT: &str = "it was silent";
 
 #[derive(Debug)]
 pub(super) struct Connection {
     /// Non-blocking. The I/O thread does not watch it, or each message would wake that thread.
     stream: Arc<TcpStream>,
+    pub(super) capabilities: Capabilities,
     queue: Mutex<Queue>,
     /// Notified when the queue has something to write.
     left: Notify,
@@ -46,10 +50,10 @@ struct Queue {
 }
 
 impl Connection {
-    pub(super) fn new(stream: TcpStream) -> Self {
+    pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
         let queue = Queue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
         let (left, waits, room, heard) = Default::default();
-        Self { stream: Arc::new(stream), queue: Mutex::new(queue), left, waits, room, heard }
+        Self { stream: Arc::new(stream), capabilities, queue: Mutex::new(queue), left, waits, room, heard }
     }
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
@@ -124,6 +128,7 @@ impl Connection {
     pub(super) async fn serve(
         self: &Arc<Self>,
         ticktime: Duration,
+        probe: impl Fn(),
         handle: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> String {
         let mut read = std::pin::pin!(self.read(handle));
@@ -134,8 +139,8 @@ impl Connection {
             }
             Err(error) = self.write() => error.to_string(),
             never = self.write_waiting() => match never {},
-            () = self.tick(ticktime) => {
-                format!("it was silent for {}, its `net_ticktime`", timeouts::display(ticktime))
+            () = self.tick(ticktime, probe) => {
+                format!("{WAS_SILENT} for {}, the `net_ticktime`", timeouts::display(ticktime))
             }
         };
         self.close();
@@ -192,14 +197,18 @@ impl Connection {
         }
     }
 
-    /// Sends ticks, until the other node has been silent for too long.
-    async fn tick(&self, ticktime: Duration) {
+    /// Sends ticks, until the other node has been silent for too long. That node may have a longer ticktime, and
+    /// does not answer ticks: so `probe` sends a request that it must answer.
+    async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
         let mut silent = 0;
         while silent < SILENT {
             Deadline::after(ticktime / 4).passed().await;
             // Counts turns of this loop and not time: a process that was stopped has not read what arrived meanwhile.
             silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
             self.send_tick();
+            if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
+                probe();
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! The control messages, by which nodes send signals to each other's processes: erts, "Distribution Protocol".
 
+use super::handshake::Capabilities;
 use crate::term::reader::{Fault, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
 
@@ -25,6 +26,10 @@ pub(crate) enum Control {
     SendToName {
         from: Pid,
         name: Atom,
+    },
+    SendToAlias {
+        from: Pid,
+        alias: Reference,
     },
     Link {
         from: Pid,
@@ -143,9 +148,13 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Fault> 
             Control::Send { to: pid(&mut parts)? }
         }
         // These have the reason inside, not behind them.
-        3 | 8 => {
+        3 | 8 | 13 | 18 => {
             let (from, to) = (pid(&mut parts)?, pid(&mut parts)?);
-            let control = if operation == 3 { Control::LinkExit { from, to } } else { Control::Exit { from, to } };
+            if matches!(operation, 13 | 18) {
+                let _trace_token = parts.skip()?;
+            }
+            let control =
+                if matches!(operation, 3 | 13) { Control::LinkExit { from, to } } else { Control::Exit { from, to } };
             return Ok(Some((control, parts.skip()?.to_vec())));
         }
         21 => {
@@ -214,10 +223,13 @@ impl Item {
 impl Control {
     /// The frame with this message, up to its payload, which follows without its version. Returns `None` if the frame
     /// exceeds [`LARGEST`].
-    pub(crate) fn frame(&self, payload: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
-        self.append(&mut out);
-        if !payload.is_empty() {
+        // In the older form of an exit, the reason is the last item of the tuple.
+        let has_reason = matches!(self, Self::LinkExit { .. } | Self::Exit { .. } | Self::Down { .. })
+            && !receiver.has(Capabilities::EXIT_PAYLOAD);
+        self.append(&mut out, has_reason);
+        if !payload.is_empty() && !has_reason {
             out.push(tag::VERSION);
         }
         let length = out.len() - 4 + payload.len();
@@ -226,21 +238,21 @@ impl Control {
         Some(out)
     }
 
-    fn append(&self, out: &mut Vec<u8>) {
+    fn append(&self, out: &mut Vec<u8>, has_reason: bool) {
         /// Begins the tuple of an operation with so many parts behind its number.
         fn begin(out: &mut Vec<u8>, operation: i128, parts: usize) {
             writer::tuple(out, parts + 1);
             writer::integer(out, operation);
         }
         let mut pids = |operation, first: &Pid, second: &Pid| {
-            begin(out, operation, 2);
+            begin(out, operation, 2 + usize::from(has_reason));
             first.append(out);
             second.append(out);
         };
         match self {
             Self::Link { from, to } => pids(1, from, to),
-            Self::LinkExit { from, to } => pids(24, from, to),
-            Self::Exit { from, to } => pids(26, from, to),
+            Self::LinkExit { from, to } => pids(if has_reason { 3 } else { 24 }, from, to),
+            Self::Exit { from, to } => pids(if has_reason { 8 } else { 26 }, from, to),
             Self::Send { to } => {
                 begin(out, 2, 2);
                 writer::atom(out, "");
@@ -251,6 +263,11 @@ impl Control {
                 from.append(out);
                 writer::atom(out, "");
                 writer::atom(out, name.as_str());
+            }
+            Self::SendToAlias { from, alias } => {
+                begin(out, 33, 2);
+                from.append(out);
+                alias.append(out);
             }
             Self::Unlink { id, from, to } | Self::Unlinked { id, from, to } => {
                 begin(out, if matches!(self, Self::Unlink { .. }) { 35 } else { 36 }, 3);
@@ -265,7 +282,7 @@ impl Control {
                 reference.append(out);
             }
             Self::Down { item, to, reference } => {
-                begin(out, 28, 3);
+                begin(out, if has_reason { 21 } else { 28 }, 3 + usize::from(has_reason));
                 item.append(out);
                 to.append(out);
                 reference.append(out);
@@ -356,8 +373,9 @@ mod tests {
             spawned(Ok(from.clone())),
             spawned(Err(Atom::new("badopt"))),
         ] {
-            for payload in [&[][..], &[97, 5]] {
-                let mut frame = control.frame(payload).unwrap();
+            let (new, old) = (Capabilities::EXIT_PAYLOAD, Capabilities::SPAWN);
+            for (payload, receiver) in [(&[][..], new), (&[97, 5], new), (&[97, 5], old)] {
+                let mut frame = control.frame(payload, receiver).unwrap();
                 frame.extend_from_slice(payload);
                 assert_eq!(frame[..4], u32::try_from(frame.len() - 4).unwrap().to_be_bytes());
                 assert_eq!(decode(&frame[4..]).unwrap().unwrap(), (control.clone(), payload.to_vec()));
@@ -371,6 +389,16 @@ mod tests {
                     }
                 }
             }
+        }
+    }
+
+    #[test]
+    fn traced_exits_have_their_reason_behind_the_token() {
+        let (from, to) = (some_pid(1), some_pid(2));
+        let linked = Control::LinkExit { from: from.clone(), to: to.clone() };
+        for (operation, control) in [(13, linked), (18, Control::Exit { from: from.clone(), to: to.clone() })] {
+            let message = Term::new(&(operation, &from, &to, "token", 5)).unwrap().to_binary();
+            assert_eq!(decode(&[&[PASS_THROUGH], &*message].concat()), Ok(Some((control, vec![97, 5]))));
         }
     }
 

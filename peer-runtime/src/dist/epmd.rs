@@ -25,6 +25,14 @@ pub(super) const VERSION: u16 = 6;
 /// The most bytes of a list of names.
 const LIST_LIMIT: usize = 1 << 20;
 
+/// How a node finds the ports of others.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lookup {
+    pub(super) epmd_port: u16,
+    /// The port of nodes that no EPMD knows: `-erl_epmd_port`.
+    pub(super) node_port: Option<u16>,
+}
+
 /// The name of a node at EPMD. The name is free again when this is dropped.
 #[derive(Debug)]
 pub(super) struct Registration {

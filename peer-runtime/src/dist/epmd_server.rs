@@ -2,17 +2,14 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
 
-use rand::RngExt;
-use rand::rand_core::UnwrapErr;
-use rand::rngs::SysRng;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::epmd::{FIND, FOUND, LIST, REGISTER, REGISTERED, REGISTERED_SHORT, VERSION};
-use super::socket;
+use super::{handshake, socket};
 use crate::io_thread;
 use crate::mutex::Mutex;
 use crate::timeouts::{ACCEPT_AGAIN, Deadline, EPMD};
@@ -21,7 +18,10 @@ use crate::timeouts::{ACCEPT_AGAIN, Deadline, EPMD};
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) port: u16,
-    _stop: watch::Sender<bool>,
+    names: Names,
+    /// Where it listens.
+    addresses: tokio::sync::Mutex<Vec<IpAddr>>,
+    stop: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -33,9 +33,21 @@ struct Entry {
 
 type Names = Arc<Mutex<HashMap<Vec<u8>, Entry>>>;
 
+static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
+
+/// Makes the shared EPMD listen at `ip`, too, if `port` is its port. Erlang asks for a node at the address of its host.
+pub(super) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
+    let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else { return Ok(()) };
+    let mut addresses = server.addresses.lock().await;
+    if !addresses.contains(&ip) {
+        accept(&server, TcpListener::bind((ip, port)).await?);
+        addresses.push(ip);
+    }
+    Ok(())
+}
+
 /// The EPMD that all nodes of this process share. Call it on the I/O thread.
 pub(super) async fn shared() -> io::Result<Arc<Server>> {
-    static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
     if let Some(server) = SHARED.lock().upgrade() {
         return Ok(server);
     }
@@ -51,9 +63,15 @@ pub(super) async fn shared() -> io::Result<Arc<Server>> {
 pub(super) async fn start() -> io::Result<Server> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let port = listener.local_addr()?.port();
-    let (stop, stopped) = watch::channel(false);
+    let addresses = vec![Ipv4Addr::LOCALHOST.into()].into();
+    let server = Server { port, names: Names::default(), addresses, stop: watch::channel(false).0 };
+    accept(&server, listener);
+    Ok(server)
+}
+
+fn accept(server: &Server, listener: TcpListener) {
+    let (port, names, stopped) = (server.port, Arc::clone(&server.names), server.stop.subscribe());
     io_thread::spawn(async move {
-        let names = Names::default();
         let mut until = stopped.clone();
         loop {
             let accepted = tokio::select! {
@@ -75,7 +93,6 @@ pub(super) async fn start() -> io::Result<Server> {
             });
         }
     });
-    Ok(Server { port, _stop: stop })
 }
 
 async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
@@ -102,8 +119,7 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
 /// Registers a name until its connection ends.
 async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
     let Some((name, entry)) = entry(registration) else { return Ok(()) };
-    // 0 to 3 mean nodes of releases before OTP 23.
-    let creation = UnwrapErr(SysRng).random::<u32>() | 4;
+    let creation = handshake::creation();
     let is_long = entry.rest.get(2..4).is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
     let is_free = {
         let mut names = names.lock();

@@ -1,8 +1,57 @@
 //! Messages of `gen_server`: calls, casts and replies.
 
-use super::encoded::{atom, tuple};
+use serde::{Deserialize, Serialize};
+
+use super::control::Control;
+use super::encoded::{atom, term, tuple};
+use super::table::Sent;
 use crate::term::reader::{Fault, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term};
+
+/// The process that waits in `gen_server:call` or `GenServer.call`. OTP's `From`.
+///
+/// ```no_run
+/// use peer::erlang::{self, Caller};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let mut server = node.process();
+/// server.register("doubler")?;
+/// let (caller, number): (Caller, u32) = server.receive_call(Duration::from_secs(5)).await?;
+/// server.reply(&caller, &(2 * number)).await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caller(pub(super) Pid, pub(super) Term);
+
+impl Caller {
+    /// The process that has called.
+    pub fn pid(&self) -> &Pid {
+        &self.0
+    }
+
+    /// The message with an encoded answer. It goes to the caller's alias, if there is one: that drops a late answer.
+    pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
+        let Self(pid, tag) = self;
+        let control = match alias(tag) {
+            Some(alias) => Control::SendToAlias { from: server.clone(), alias: alias.clone() },
+            None => Control::Send { to: pid.clone() },
+        };
+        Sent::new(pid, control, reply(&term(tag), answer))
+    }
+}
+
+/// The alias in the tag `[alias | Alias]` or `[[alias | Alias] | _]`.
+fn alias(tag: &Term) -> Option<&Reference> {
+    match tag {
+        Term::ImproperList(items, tail) => match (&items[..], &**tail) {
+            ([Term::Atom(name)], Term::Reference(alias)) if name == "alias" => Some(alias),
+            _ => alias(items.first()?),
+        },
+        Term::List(items) => alias(items.first()?),
+        _ => None,
+    }
+}
 
 /// A message to a server.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,17 +13,53 @@ const MANDATORY: u64 = 0x0107_0F94;
 /// The same as one flag, which newer releases may send alone.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
 /// What this node understands besides: monitors, also by name; I/O in Unicode; small atoms; labels of traces; payloads of
-/// exits; numbered unlinks; spawn requests; large pids; aliases. It has neither a cache of atoms nor fragments.
-const UNDERSTOOD: u64 = 0x0000_000D_0250_5028;
+/// exits; numbered unlinks; spawn requests; large pids; aliases; native records. It has neither a cache of atoms nor
+/// fragments.
+const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
+
+/// The flags of another node. Nodes in C or Java lack some that every `erl` has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Capabilities(u64);
+
+impl Capabilities {
+    pub(crate) const MONITOR_NAME: Self = Self(0x20);
+    pub(crate) const EXIT_PAYLOAD: Self = Self(0x40_0000);
+    pub(crate) const SPAWN: Self = Self(1 << 32);
+    /// It has only a host, and asks for a name.
+    pub(crate) const NAME_ME: Self = Self(1 << 33);
+
+    pub(crate) fn has(self, flags: Self) -> bool {
+        self.0 & flags.0 == flags.0
+    }
+}
 
 /// What a node proves and reports about itself.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Identity {
     /// The full name, `name@host`.
     pub(crate) name: Atom,
     /// Differs after each start of the node.
     pub(crate) creation: u32,
     pub(crate) cookie: String,
+    /// Nodes that have another cookie, and that cookie.
+    pub(crate) cookies: Vec<(String, String)>,
+}
+
+impl Identity {
+    pub(crate) fn cookie_for(&self, node: &Atom) -> &str {
+        self.cookies.iter().find(|(name, _)| name == node.as_str()).map_or(&self.cookie, |(_, cookie)| cookie)
+    }
+}
+
+/// A number for a new life of a node. 0 to 3 mean releases before OTP 23.
+pub(crate) fn creation() -> u32 {
+    UnwrapErr(SysRng).random::<u32>() | 4
+}
+
+/// The status that accepts a node and gives it a name.
+pub(crate) fn named(name: &str) -> Vec<u8> {
+    let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
+    [b"snamed:", &length[..], name.as_bytes(), &creation().to_be_bytes()].concat()
 }
 
 /// The answer to the introduction of a node that connects.
@@ -69,6 +105,7 @@ pub(crate) fn replaces(is_lost: bool) -> &'static [u8] {
 pub(crate) struct Introduction {
     pub(crate) name: Atom,
     pub(crate) challenge: Option<u32>,
+    pub(crate) capabilities: Capabilities,
     is_complete: bool,
 }
 
@@ -98,7 +135,7 @@ impl Introduction {
         let (length, rest) = rest.split_first_chunk()?;
         let name = std::str::from_utf8(rest.get(..u16::from_be_bytes(*length).into())?).ok()?;
         let is_complete = flags & MANDATORY_DIGEST != 0 || flags & MANDATORY == MANDATORY;
-        Some(Self { name: Atom::new(name.to_owned()), challenge, is_complete })
+        Some(Self { name: Atom::new(name.to_owned()), challenge, capabilities: Capabilities(flags), is_complete })
     }
 
     /// Why this node cannot talk to the other one.
@@ -155,7 +192,8 @@ mod tests {
 
     #[test]
     fn both_sides_agree() {
-        let own = Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned() };
+        let own =
+            Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned(), cookies: Vec::new() };
         let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
         assert_eq!((read.name.clone(), read.challenge, read.fault()), (own.name.clone(), None, None));
         let read = Introduction::read(&Introduction::message(&own, Some(17)), true).unwrap();
@@ -180,7 +218,7 @@ mod tests {
 
     #[test]
     fn no_bytes_break_it() {
-        let own = Identity { name: Atom::new("a@b"), creation: 9, cookie: String::new() };
+        let own = Identity { name: Atom::new("a@b"), creation: 9, cookie: String::new(), cookies: Vec::new() };
         let whole = Introduction::message(&own, Some(1));
         for cut in 0..whole.len() {
             assert_eq!(Introduction::read(&whole[..cut], true), None);

@@ -1,13 +1,16 @@
 //! A node of this process as other parts of the crate use it. It lives as long as its [`Node`](super::Node).
 
+use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::built_in;
 use super::call;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, NodeMonitor};
 use super::control::Control;
+use super::epmd_server;
 use super::functions::{Outcome, execute_cast};
 use super::process::Process;
 use super::table::Sent;
@@ -36,7 +39,16 @@ impl Member {
     }
 
     pub(crate) fn epmd_port(&self) -> u16 {
-        self.0.epmd_port
+        self.0.lookup.epmd_port
+    }
+
+    /// Lets the cluster find nodes whose host has this address.
+    pub(crate) async fn admit_host(&self, ip: IpAddr) -> io::Result<()> {
+        epmd_server::extend(self.epmd_port(), ip).await
+    }
+
+    pub(crate) fn monitor_nodes(&self) -> NodeMonitor {
+        self.0.monitor(None)
     }
 
     pub(crate) fn process(&self) -> Process {

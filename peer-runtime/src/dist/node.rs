@@ -1,7 +1,7 @@
 //! The public handle of this process as an Erlang node.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use tokio::task::AbortHandle;
 use super::built_in::{self, BuiltIn};
 use super::call::{self, RemoteCall};
 use super::cluster::{Cluster, NodeMonitor};
-use super::connect;
 use super::control::{Control, Item};
 use super::encoded::{atom, tuple};
 use super::epmd::{self, Registration};
 use super::epmd_server::{self, Server};
 use super::functions::{self, Functions, execute_cast};
-use super::handshake::Identity;
+use super::handshake::{self, Identity};
+use super::listen::Listen;
 use super::member::Member;
 use super::process::{Process, encode};
 use super::table::Sent;
@@ -29,7 +29,7 @@ use super::user;
 use crate::error::{Error, ErrorKind};
 use crate::io_thread;
 use crate::name;
-use crate::term::{self, Atom, Pid};
+use crate::term::{self, Atom, Pid, Reference};
 use crate::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
 
 /// Makes this process a node of an Erlang cluster: a hidden one, to which other nodes connect only on request. OTP's
@@ -56,6 +56,8 @@ pub fn node() -> NodeOptions {
     NodeOptions {
         name: None,
         cookie: None,
+        cookies: Vec::new(),
+        listen: Listen::default(),
         epmd_port: None,
         ticktime: timeouts::ticktime(),
         functions: functions::of_this_process(),
@@ -67,7 +69,7 @@ pub fn node() -> NodeOptions {
 /// ```
 /// use peer::erlang;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = erlang::node().name("mine").cookie("shared").start().await?;
+/// let node = erlang::node().name("mine").start().await?;
 /// assert_eq!(*node.name(), "mine@localhost");
 /// let other = erlang::node().name("mine").start().await;
 /// assert!(other.unwrap_err().is_name_in_use());
@@ -78,6 +80,9 @@ pub fn node() -> NodeOptions {
 pub struct NodeOptions {
     name: Option<String>,
     cookie: Option<String>,
+    /// Nodes that have another cookie, and that cookie.
+    pub(crate) cookies: Vec<(String, String)>,
+    pub(crate) listen: Listen,
     epmd_port: Option<u16>,
     ticktime: Duration,
     functions: Arc<dyn Functions>,
@@ -134,39 +139,34 @@ impl NodeOptions {
             return Err(invalid("name", &full, fault));
         }
         let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
-        if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(invalid("cookie", "..", "a cookie has 1 to 255 characters of ASCII, and no space"));
+        if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            return Err(invalid("cookie", "..", "a cookie has 1 to 255 printable ASCII characters"));
         }
         if self.ticktime < SHORTEST_TICKTIME {
             return Err(invalid("ticktime", &format!("{:?}", self.ticktime), "the minimum is 4 s"));
         }
-        let failed = |step: &str, error: io::Error| Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"));
 
         let server = match self.epmd_port {
             None => Some(epmd_server::shared().await.map_err(|error| failed("cannot start an EPMD", error))?),
             Some(_) => None,
         };
         let epmd_port = self.epmd_port.or(server.as_ref().map(|server| server.port)).unwrap_or(epmd::EPMD_PORT);
-        // A host that does not resolve here may do so elsewhere.
-        let loopback = connect::address(host).await.ok().filter(IpAddr::is_loopback);
-        let listen = loopback.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let listener = TcpListener::bind((listen, 0)).await.map_err(|error| failed("cannot listen", error))?;
-        let port = listener.local_addr().map_err(|error| failed("cannot listen", error))?.port();
-        let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, epmd_port));
-        let registered = epmd::register(epmd, name, port).await.map_err(|error| {
-            failed(&format!("EPMD at {epmd} did not answer"), error)
-                .hint("start it with `epmd -daemon`, or set no `epmd_port`")
-        })?;
-        let Some(registration) = registered else {
-            return Err(Error::new(ErrorKind::NameInUse, OPERATION, format!("another node has the name `{name}`")));
+        let lookup = epmd::Lookup { epmd_port, node_port: self.listen.node_port };
+        let (listener, registration) = if self.listen.is_off {
+            (None, None)
+        } else {
+            let listener = self.listen.bind(host).await.map_err(|error| failed("cannot listen", error))?;
+            let address = listener.local_addr().map_err(|error| failed("cannot listen", error))?;
+            (Some(listener), register(name, address, lookup).await?)
         };
 
-        let own = Identity { name: Atom::new(full.clone()), creation: registration.creation, cookie };
+        let creation = registration.as_ref().map_or_else(handshake::creation, |registration| registration.creation);
+        let own = Identity { name: Atom::new(full.clone()), creation, cookie, cookies: self.cookies };
         let functions = |cluster| Box::new(BuiltIn { cluster, others: self.functions }) as Box<dyn Functions>;
-        let cluster = Cluster::new(own, epmd_port, self.ticktime, functions);
+        let cluster = Cluster::new(own, lookup, self.ticktime, functions);
         built_in::serve(&cluster);
         user::serve(&cluster);
-        let accepting = io_thread::spawn(accept(listener, cluster.clone())).abort_handle();
+        let accepting = listener.map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
         // A message to a name has a sender.
         let sender = Process::new(cluster.clone());
         Ok(Node { cluster, sender, accepting, _registration: registration, _epmd: server })
@@ -174,6 +174,25 @@ impl NodeOptions {
 }
 
 const OPERATION: &str = "starting an Erlang node";
+
+fn failed(step: &str, error: io::Error) -> Error {
+    Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
+}
+
+/// Registers a node with EPMD. Returns `None` if that fails and the node can do without.
+async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
+    let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
+    if address.ip().is_loopback() {
+        epmd_server::extend(epmd.port(), address.ip()).await.map_err(|error| failed("EPMD cannot listen", error))?;
+    }
+    match epmd::register(epmd, name, address.port()).await {
+        Ok(Some(registration)) => Ok(Some(registration)),
+        _ if lookup.node_port.is_some() => Ok(None),
+        Ok(None) => Err(Error::new(ErrorKind::NameInUse, OPERATION, format!("another node has the name `{name}`"))),
+        Err(error) => Err(failed(&format!("EPMD at {epmd} did not answer"), error)
+            .hint(format!("start EPMD with `epmd -daemon -port {}`", epmd.port()))),
+    }
+}
 
 fn invalid(option: &str, value: &str, fault: &str) -> Error {
     Error::new(ErrorKind::BadOption, OPERATION, format!("invalid option `{option}: {value}`: {fault}"))
@@ -219,14 +238,14 @@ impl std::fmt::Debug for NodeOptions {
 pub struct Node {
     cluster: Arc<Cluster>,
     sender: Process,
-    accepting: AbortHandle,
-    _registration: Registration,
+    accepting: Option<AbortHandle>,
+    _registration: Option<Registration>,
     _epmd: Option<Arc<Server>>,
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accepting.iter().for_each(AbortHandle::abort);
         self.cluster.close();
     }
 }
@@ -251,7 +270,7 @@ impl Node {
 
     /// The port of EPMD, for the environment variable `ERL_EPMD_PORT` of other nodes.
     pub fn epmd_port(&self) -> u16 {
-        self.cluster.epmd_port
+        self.cluster.lookup.epmd_port
     }
 
     /// The names of all nodes at this EPMD, without their host. OTP's `net_adm:names/0`.
@@ -312,7 +331,7 @@ impl Node {
     }
 
     /// Calls a function on another node. The arguments are a tuple of serde values, such as `&(1, "two")`. OTP's
-    /// `erpc:call/4`.
+    /// `erpc:call/4`. It corresponds to [`Peer::apply`](crate::Peer::apply), not to `Peer::call`.
     ///
     /// # Errors
     /// - The function raises an exception ([`exception`](Error::exception)).
@@ -366,6 +385,18 @@ impl Node {
         }
         let (node, name) = (Atom::new(node.to_owned()), Atom::new(name.to_owned()));
         self.send_encoded(&node, &Item::Name(name), encode(message)?).await
+    }
+
+    /// Sends a message to a process alias. An inactive alias drops it. OTP's `Alias ! Message`.
+    ///
+    /// # Errors
+    /// The node cannot be connected or does not read, or the message is no term.
+    pub async fn send_to_alias(&self, alias: &Reference, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        let payload = encode(message)?;
+        self.cluster.reach(&alias.node).await?;
+        let control = Control::SendToAlias { from: self.sender.pid().clone(), alias: alias.clone() };
+        self.cluster.route(vec![Sent { node: alias.node.clone(), control, payload }]);
+        Ok(())
     }
 
     pub(crate) async fn send_encoded(&self, node: &Atom, to: &Item, message: Vec<u8>) -> Result<(), Error> {

@@ -11,7 +11,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use super::cluster::Cluster;
 use super::control::{Control, Item};
 use super::encoded::atom;
-use super::gen_server;
+use super::gen_server::{self, Caller, Request};
 use super::table::{Event, Sent};
 use crate::error::{Error, ErrorKind};
 use crate::io_thread;
@@ -109,9 +109,40 @@ impl Process {
     /// [`Term`] where messages have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
         let message = self.message(Deadline::of_user(timeout)).await.ok_or_else(|| self.silent(timeout, "message"))?;
+        self.decode(&message)
+    }
+
+    /// Waits for the next `gen_server:call` or `GenServer.call`, and returns its caller and its request. Other messages
+    /// stay in the mailbox. [`Caller`] has an example.
+    ///
+    /// # Errors
+    /// No call arrives within `timeout`, or its request is not a `T` ([`is_codec`](Error::is_codec)).
+    pub async fn receive_call<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<(Caller, T), Error> {
+        let is_call = |event: &Event| match event {
+            Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
+            _ => false,
+        };
+        let Some(Event::Message(message)) = self.next(Deadline::of_user(timeout), is_call).await else {
+            return Err(self.silent(timeout, "call"));
+        };
+        self.decode(&message).map(|(_, caller, request): (Atom, _, _)| (caller, request))
+    }
+
+    /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
+    ///
+    /// # Errors
+    /// The node cannot be connected, or the answer is no term.
+    pub async fn reply<T: Serialize + ?Sized>(&self, caller: &Caller, answer: &T) -> Result<(), Error> {
+        let reply = caller.reply(&self.pid, &encode(answer)?);
+        self.cluster.reach(&reply.node).await?;
+        self.cluster.route(vec![reply]);
+        Ok(())
+    }
+
+    fn decode<T: DeserializeOwned>(&self, message: &[u8]) -> Result<T, Error> {
         let wanted = std::any::type_name::<T>();
-        term::decode(&message).map_err(|fault| {
-            let shown = Term::decode(&message).map_or_else(|fault| fault.to_string(), |term| format!("`{term}`"));
+        term::decode(message).map_err(|fault| {
+            let shown = Term::decode(message).map_or_else(|fault| fault.to_string(), |term| format!("`{term}`"));
             self.error(ErrorKind::Codec, format!("cannot decode the message {shown} as `{wanted}`: {fault}"))
         })
     }

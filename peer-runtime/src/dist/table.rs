@@ -7,6 +7,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::control::{Control, Item};
 use super::encoded::atom;
+use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Reference};
 
 /// What a process receives. The terms are encoded, without their version.
@@ -49,6 +50,8 @@ impl Sent {
 struct Process {
     inbox: UnboundedSender<Event>,
     links: HashSet<Pid>,
+    /// The unlinks that the other process has not acknowledged, with their numbers.
+    unlinks: HashMap<Pid, u64>,
     /// The processes that monitor this one, and how they named it.
     watchers: HashMap<Reference, (Pid, Item)>,
     /// What this process monitors. A process that is requested and does not run yet has an empty name.
@@ -81,8 +84,8 @@ impl Table {
         #[expect(clippy::cast_possible_truncation, reason = "it splits the number")]
         let (id, serial) = (number as u32, (number >> 32) as u32);
         if !self.is_closed {
-            let (links, watchers, watched) = Default::default();
-            self.processes.insert((id, serial), Process { inbox, links, watchers, watched });
+            let (links, unlinks, watchers, watched) = Default::default();
+            self.processes.insert((id, serial), Process { inbox, links, unlinks, watchers, watched });
         }
         Pid { node: self.node.clone(), id, serial, creation: self.creation }
     }
@@ -144,7 +147,10 @@ impl Table {
                     let exit = Control::LinkExit { from: to, to: from.clone() };
                     return vec![Sent::new(&from, exit, atom("noproc"))];
                 };
-                process.links.insert(from);
+                // Otherwise our unlink is still on its way, and removes this link at the other end.
+                if !process.unlinks.contains_key(&from) {
+                    process.links.insert(from);
+                }
             }
             Control::Unlink { id, from, to } => {
                 if let Some(process) = self.find(&to) {
@@ -155,17 +161,14 @@ impl Table {
             }
             Control::LinkExit { from, to } => {
                 if self.find(&to).is_some_and(|process| process.links.remove(&from)) {
-                    self.deliver(&to, Event::Exit { from, reason: payload });
+                    return self.exit(from, &to, payload);
                 }
             }
-            Control::Exit { from, to } => {
-                let is_kill = payload == atom("kill");
-                let reason = if is_kill { atom("killed") } else { payload };
-                self.deliver(&to, Event::Exit { from, reason: reason.clone() });
-                if is_kill {
-                    return self.end(&to, &reason);
-                }
+            Control::Exit { from, to } if is_atom(&payload, "kill") => {
+                self.deliver(&to, Event::Exit { from, reason: atom("killed") });
+                return self.end(&to, &atom("killed"));
             }
+            Control::Exit { from, to } => return self.exit(from, &to, payload),
             Control::Monitor { from, item, reference } => {
                 let Some(process) = self.find_item(&item) else {
                     let down = Control::Down { item, to: from.clone(), reference };
@@ -184,9 +187,23 @@ impl Table {
                 }
             }
             Control::Spawned { request, to, result, .. } => return self.spawned(request, to, result),
-            // The node starts processes, and an unlink needs no confirmation here: exits of others are ignored anyway.
-            Control::Spawn(_) | Control::Unlinked { .. } => {}
+            Control::Unlinked { id, from, to } => {
+                if let Some(process) = self.find(&to).filter(|process| process.unlinks.get(&from) == Some(&id)) {
+                    process.unlinks.remove(&from);
+                }
+            }
+            // The node starts processes, and they have no aliases.
+            Control::Spawn(_) | Control::SendToAlias { .. } => {}
         }
+        Vec::new()
+    }
+
+    /// Delivers an exit signal. A process that runs one function has no inbox, and so does not trap exits.
+    fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
+        if self.find(to).is_some_and(|process| process.inbox.is_closed()) && !is_atom(&reason, "normal") {
+            return self.end(to, &reason);
+        }
+        self.deliver(to, Event::Exit { from, reason });
         Vec::new()
     }
 
@@ -213,17 +230,21 @@ impl Table {
     /// Links a process of this node with another one.
     pub(super) fn link(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
         let Some(process) = self.find(pid) else { return Vec::new() };
+        process.unlinks.remove(other);
         process.links.insert(other.clone());
         vec![Sent::new(other, Control::Link { from: pid.clone(), to: other.clone() }, Vec::new())]
     }
 
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
-        if !self.find(pid).is_some_and(|process| process.links.remove(other)) {
-            return Vec::new();
-        }
         // Any number that no other pending unlink of these processes has.
         self.last_reference += 1;
-        let unlink = Control::Unlink { id: self.last_reference, from: pid.clone(), to: other.clone() };
+        let id = self.last_reference;
+        let Some(process) = self.find(pid) else { return Vec::new() };
+        if !process.links.remove(other) {
+            return Vec::new();
+        }
+        process.unlinks.insert(other.clone(), id);
+        let unlink = Control::Unlink { id, from: pid.clone(), to: other.clone() };
         vec![Sent::new(other, unlink, Vec::new())]
     }
 
@@ -265,6 +286,7 @@ impl Table {
     pub(super) fn lose(&mut self, node: &Atom) {
         for process in self.processes.values_mut() {
             process.watchers.retain(|_, (watcher, _)| watcher.node != *node);
+            process.unlinks.retain(|other, _| other.node != *node);
             let links = process.links.extract_if(|link| link.node == *node);
             let exits = links.map(|from| Event::Exit { from, reason: atom("noconnection") });
             let watched = process.watched.extract_if(|_, (on, _)| on == node);
@@ -283,6 +305,11 @@ impl Table {
         self.processes.clear();
         self.names.clear();
     }
+}
+
+/// An atom has several encodings.
+fn is_atom(term: &[u8], name: &str) -> bool {
+    Reader::new(term).atom().is_ok_and(|atom| atom == name)
 }
 
 /// The message that ends a monitor, unless it is for a process that does not run yet.

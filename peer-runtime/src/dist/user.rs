@@ -6,14 +6,15 @@ use std::sync::Arc;
 use super::call;
 use super::cluster::Cluster;
 use super::control::Control;
-use super::encoded::{atom, tuple};
+use super::encoded::{self, atom, list, tuple};
 use super::functions::Outcome;
+use super::gen_server::tagged;
 use super::process::Process;
 use super::table::{Event, Sent};
 use crate::io_thread;
 use crate::term::printed::Printed;
 use crate::term::reader::Reader;
-use crate::term::{self, Pid, Term};
+use crate::term::{self, Atom, Pid, Term};
 use crate::timeouts::{CALL, Deadline};
 
 /// Starts the process.
@@ -57,10 +58,25 @@ async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
             }
         }
         None => {
-            let mut parts = Reader::new(request);
-            let name = parts.tuple().and_then(|_| parts.atom()).unwrap_or_default();
-            return match &*name {
+            let name = tagged(request).map(|(name, _)| name);
+            return match name.as_ref().map_or("", Atom::as_str) {
                 "setopts" => atom("ok"),
+                "getopts" => {
+                    let option = |name, value| tuple(&[&atom(name), &atom(value)]);
+                    list(&[&option("binary", "false"), &option("encoding", "unicode")])
+                }
+                "requests" => {
+                    let mut last = atom("ok");
+                    let requests = term::decode::<(Atom, Vec<Term>)>(request).map(|(_, requests)| requests);
+                    for request in requests.unwrap_or_default() {
+                        last = Box::pin(answer(cluster, from, &encoded::term(&request))).await;
+                        if tagged(&last).is_some_and(|(name, _)| name == "error") {
+                            break;
+                        }
+                    }
+                    last
+                }
+                "get_geometry" => tuple(&[&atom("error"), &atom("enotsup")]),
                 name if name.starts_with("get_") => atom("eof"),
                 _ => tuple(&[&atom("error"), &atom("request")]),
             };

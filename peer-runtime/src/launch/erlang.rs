@@ -1,19 +1,37 @@
 //! The command line of a node of Erlang.
 
 use std::ffi::OsString;
-use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::program::program_of;
-use crate::dist::Member;
+use crate::dist::flags::{self, Flag};
 use crate::error::Error;
-use crate::options::{Connection, EnvValue, Erlang, StartOptions};
+use crate::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
 use crate::process::{Output, SpawnRequest};
 
-/// The process to spawn. [`dial`] and [`dump_to`] complete it.
+mod release;
+mod variables;
+
+pub(crate) use release::Release;
+pub(crate) use variables::{set_defaults, variable};
+
+/// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
+/// busy machine. The last flag keeps `~/.erlang` out of the test.
+const DEFAULTS: [[&str; 2]; 7] = [
+    ["+S", "1:1"],
+    ["+SDcpu", "1:1"],
+    ["+SDio", "1"],
+    ["+A", "1"],
+    ["+sbwtdcpu", "none"],
+    ["+sbwtdio", "none"],
+    ["-boot", "no_dot_erlang"],
+];
+
+/// The process to spawn. The origin completes it before each start.
 pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
-    let command = erlang.command().map_err(|fault| Error::option("erlang", erlang, fault))?;
+    let command = verify(erlang, options).and_then(|()| command(erlang, options));
+    let command = command.map_err(|fault| Error::option("erlang", erlang, fault))?;
     let program = program_of(&command, options);
     let mut args = command.args;
     if !options.args.is_empty() {
@@ -29,43 +47,114 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, undo: Vec::new() })
 }
 
+/// The program such as `ssh` that starts the node on another machine.
+pub(crate) fn launcher(options: &StartOptions) -> Option<&'static str> {
+    options.exec.as_ref()?.launcher()
+}
+
+fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
+    let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
+    let is_here = launcher(options).is_none();
+    let faults = [
+        (
+            has("-name") || has("-sname"),
+            "a flag cannot set the name: use the option `name` with `.distributed()` or `.cluster(&node)`",
+        ),
+        (is_here && has("-setcookie"), "other users could read `-setcookie`: use `.distributed()` or `.cookie(..)`"),
+        (
+            erlang.cookie.is_some() && erlang.cluster.is_some(),
+            "the cluster has its own cookie: set it with `erlang::node().cookie(..)`",
+        ),
+        (
+            options.exec.is_some() && erlang.install.is_some(),
+            "`exec` selects the installation, too: remove one of them",
+        ),
+        (
+            !is_here && options.connection != Connection::StandardIo,
+            "only standard I/O reaches an Erlang node on another machine: remove `connection`",
+        ),
+        (
+            !is_here && (erlang.cookie.is_some() || erlang.cluster.is_some()),
+            "`.cookie(..)` and `.cluster(..)` work only on this machine: use `.distributed()`",
+        ),
+        (!is_here && erlang.release.is_some(), "`.release(..)` works only on this machine: add `-boot` to `exec`"),
+    ];
+    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, fault)| Err(fault.to_owned()))
+}
+
+/// The program, and its arguments before those of the option `args`. Of two emulator flags, the later one counts.
+fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
+    let release = release(erlang, options)?;
+    let mut args: Vec<OsString> = ["-noshell", "-user", "peer"].map(Into::into).into();
+    if options.connection != Connection::StandardIo {
+        // Without it, newer releases read and print on their own standard I/O.
+        args.push("-peer_detached".into());
+    }
+    args.extend(release.iter().flat_map(Release::boot_flags));
+    for directory in &erlang.code_paths {
+        let is_own =
+            launcher(options).is_some() || options.current_dir.as_ref().is_some_and(|own| own.join(directory).exists());
+        args.extend(["-pa".into(), if is_own { directory.into() } else { absolute(directory)?.into() }]);
+    }
+    args.extend(erlang.flags.iter().cloned());
+    if let Some(exec) = &options.exec {
+        // No defaults: a script or an image may have flags of its own.
+        return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
+    }
+    let given = given_flags(&args, &options.env);
+    // `+S4` is `+S 4`, and `+SP` sets the same number as a percentage.
+    let is_given =
+        |name| given.iter().any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name));
+    let defaults = DEFAULTS.into_iter().filter(|[name, _]| !is_given(name)).flatten().map(OsString::from);
+    let program = erlang.install.as_ref().map(|root| root.join("bin/erl")).or_else(|| release?.erl);
+    Ok(Exec { program: program.unwrap_or_else(|| "erl".into()), args: defaults.chain(args).collect() })
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(|error| format!("invalid path {path:?}: {error}"))
+}
+
+/// Reads the release of the node, if it has one.
+pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<Release>, String> {
+    let Some(directory) = &erlang.release else { return Ok(None) };
+    let release = Release::read(absolute(directory)?)?;
+    if options.connection != Connection::StandardIo && release.reboots() {
+        let fault = "the release has `reboot_system_after_config`, and only standard I/O survives that reboot";
+        return Err(format!("{fault}: remove `connection`"));
+    }
+    Ok(Some(release))
+}
+
+/// The flags that `erl` finds in its arguments and variables. It reports invalid ones itself.
+pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
+    let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
+    for name in flags::VARIABLES {
+        given
+            .extend(flags::parse(&variable(env, name).unwrap_or_default().to_string_lossy(), name).unwrap_or_default());
+    }
+    flags::expand(given.clone()).unwrap_or(given)
+}
+
 /// Makes the node connect to its origin by TCP.
 pub(crate) fn dial(request: &mut SpawnRequest, addresses: &[SocketAddr]) {
     let Some(first) = addresses.first() else { return };
     let ips: Vec<_> = addresses.iter().map(|address| address.ip().to_string()).collect();
-    add_flags(request, ["-origin".into(), ips.join(",").into(), first.port().to_string().into()]);
+    add_flags(request, ["-origin", &ips.join(","), &first.port().to_string()]);
 }
 
-/// Adds flags behind `-user peer`. Those of the user come later, and so do the arguments behind `-extra`.
-fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Item = OsString>) {
-    let at = request.args.iter().position(|arg| arg == "peer").map_or(0, |at| at + 1);
-    request.args.splice(at..at, flags);
-}
-
-/// Gives the node of a release a copy of its configuration in `directory`. A release of Elixir writes what its
-/// `config/runtime.exs` returns into it.
-pub(crate) fn copy_config(request: &mut SpawnRequest, release: &Path, directory: &Path) -> io::Result<()> {
-    let given = request.args.iter().position(|arg| arg == "-config").and_then(|at| request.args.get_mut(at + 1));
-    let Some(config) = given else { return Ok(()) };
-    let copy = directory.join("sys");
-    std::fs::copy(Path::new(config).with_extension("config"), copy.with_extension("config"))?;
-    *config = copy.clone().into();
-    let variables = [("RELEASE_ROOT", release), ("RELEASE_SYS_CONFIG", &copy), ("RELEASE_TMP", directory)];
-    // Those of the user come later, and count.
-    request.env.splice(0..0, variables.map(|(name, value)| (name.into(), EnvValue::Set(value.into()))));
-    Ok(())
-}
-
-/// Makes the node a part of a cluster, where `origin` controls it if it is set. The cookie does not appear on its command
-/// line, which other users can read: the node finds it in `home`.
-pub(crate) fn join(request: &mut SpawnRequest, name: &str, member: &Member, home: &Path, origin: Option<String>) {
-    let host = member.name().split_once('@').map_or("localhost", |(_, host)| host);
-    let flag = if host.contains('.') { "-name" } else { "-sname" };
-    let origin = origin.into_iter().flat_map(|origin| ["-origin".into(), origin.into()]);
-    let joins = [flag.into(), format!("{name}@{host}").into(), "-start_epmd".into(), "false".into()];
-    add_flags(request, origin.chain(joins));
-    request.env.push(("ERL_EPMD_PORT".into(), EnvValue::Set(member.epmd_port().to_string().into())));
-    request.env.push(("HOME".into(), EnvValue::Set(home.into())));
+/// Adds flags behind `-user peer`: before those of earlier calls and of the user, which so override them.
+pub(crate) fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Item: Into<OsString>>) {
+    const JOINED: &str = "-user peer";
+    let (args, flags) = (&mut request.args, flags.into_iter().map(Into::<OsString>::into));
+    if let Some(at) = args.windows(2).position(|pair| pair == ["-user", "peer"]) {
+        args.splice(at + 2..at + 2, flags);
+    } else if let Some(line) = args.iter_mut().find(|arg| arg.to_string_lossy().contains(JOINED)) {
+        // `post_process_args` has joined the arguments for a shell.
+        let quoted = flags.filter_map(|flag| Some(format!(" {}", shlex::try_quote(&flag.to_string_lossy()).ok()?)));
+        *line = line.to_string_lossy().replacen(JOINED, &format!("{JOINED}{}", quoted.collect::<String>()), 1).into();
+    } else {
+        args.extend(flags);
+    }
 }
 
 /// Sets the file of the crash dump, unless the user has.

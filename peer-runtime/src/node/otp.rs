@@ -28,12 +28,14 @@ mod call;
 mod cluster;
 mod console;
 mod exception;
+mod settings;
 mod state;
 
 use arguments::Arguments;
 pub(crate) use call::Served;
 pub(super) use call::run;
 pub use exception::raise;
+use settings::Settings;
 use state::Joins;
 pub(super) use state::OtpNode;
 
@@ -96,10 +98,13 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: Arc<dyn PeerEvent
     for at in found.consumed.iter().rev() {
         start.hide(*at);
     }
-    for (name, value) in &found.env {
-        sys::set_variable(start, name, value);
+    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|fault| boot::fail(&fault));
+    for values in settings.all("-env") {
+        if let [name, value, ..] = values {
+            sys::set_variable(start, name.as_ref(), value.as_ref());
+        }
     }
-    Some(try_prepare(found, owner).unwrap_or_else(|error| boot::fail(&error.to_string())))
+    Some(try_prepare(found, settings, owner).unwrap_or_else(|error| boot::fail(&error.to_string())))
 }
 
 /// Whether an Erlang node has started this process, directly or by a shell. Other programs may have arguments that look like
@@ -117,16 +122,16 @@ fn is_child_of_erlang() -> bool {
     setting::variable(PARENT, setting::switch).unwrap_or_else(|fault| boot::fail(&fault)) == Some(true)
 }
 
-fn try_prepare(arguments: Arguments, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
-    let Arguments { name, host, connect, args, is_distributed, is_unregistered, cookie, control, is_debugged, .. } =
-        arguments;
+fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
+    let Arguments { connect, args, control, .. } = arguments;
+    let full_name = settings.name(control.as_ref().map(|origin| origin.node.as_str())).map_err(io::Error::other)?;
     let mut stdin = descriptors::take_input()?;
     descriptors::empty_input()?;
     let errors = descriptors::copy_errors()?;
     let is_standard_io = connect == Connect::StandardIo && control.is_none();
     let (mut frames, console) = descriptors::own_console(is_standard_io)?;
     let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
-    if is_debugged {
+    if settings.has("-init_debug") {
         // As `erl` begins. Fails only if the console is closed.
         let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
     }
@@ -139,9 +144,9 @@ fn try_prepare(arguments: Arguments, owner: Arc<dyn PeerEvents>) -> io::Result<P
         }
         None => None,
     };
-    let full_name = host.as_ref().map_or_else(|| name.clone(), |host| format!("{name}@{host}"));
-    let joins = is_distributed.then_some(Joins { name: full_name, cookie, is_unregistered, control });
-    let otp = OtpNode::new(framing, console, joins, errors)?;
+    let (name, host) = full_name.as_deref().and_then(|name| name.split_once('@')).unwrap_or(("nonode", "nohost"));
+    let (name, host) = (name.to_owned(), Some(host.to_owned()));
+    let otp = OtpNode::new(framing, console, settings, full_name.map(|name| Joins { name, control }), errors)?;
     let incoming = Incoming { fd: stdin, stream: otp.stream() };
     let spec = BootSpec {
         protocol: PROTOCOL,

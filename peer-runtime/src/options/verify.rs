@@ -152,9 +152,9 @@ impl StartOptions {
             };
         };
         let others = [
-            ("exec", self.exec.is_some(), "set the directory with `Erlang::install`"),
+            ("release", self.exec.is_some() && self.release.is_some(), "`exec` selects the installation"),
             ("program", self.program.is_some(), "remove one of them"),
-            ("on", self.on.is_some(), "such a node runs on this machine only"),
+            ("on", self.on.is_some(), "write `exec: (\"ssh\", [host, \"erl\"])`"),
             ("detached", self.detached == Some(false), "the origin always reads its output"),
         ];
         if let Some((option, _, fault)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
@@ -236,7 +236,11 @@ impl StartOptions {
 
     fn verify_host(&self) -> Result<(), Error> {
         let Some(host) = &self.host else {
-            if self.longnames == Some(true) && self.exec.is_none() && !name::full_host().contains('.') {
+            if self.longnames == Some(true)
+                && self.exec.is_none()
+                && !self.is_erlang()
+                && !name::full_host().contains('.')
+            {
                 let fault = format!("this machine's name `{}` has no domain; set `host`", name::full_host());
                 return refuse("longnames", true, fault);
             }

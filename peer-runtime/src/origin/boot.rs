@@ -210,6 +210,9 @@ pub(super) async fn begin(
     let spec = specification(launch_spec, listener.as_ref(), directory);
     #[cfg(feature = "erlang")]
     let spec = erlang.complete(spec);
+    // An Erlang node has got more flags.
+    let command_line =
+        if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
     let readiness = Readiness::before(options).await?;
     let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
     let (shared, ends) = PeerShared::new(Parts {
@@ -217,7 +220,7 @@ pub(super) async fn begin(
         node,
         process: Arc::clone(&spawned.process),
         options: Arc::clone(options),
-        command_line: Arc::clone(&launch_spec.command_line),
+        command_line,
         frame_limit: spec.frame_limit as usize,
         owner: launch_spec.owner.clone(),
         linked: launch_spec.linked,

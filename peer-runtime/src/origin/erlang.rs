@@ -3,40 +3,44 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
 
+use serde::Serialize;
 use tokio::task::JoinHandle;
 
 use super::connection::{ConnectionContext, FrameReader};
 use super::handle::LaunchSpec;
 use super::shared::PeerShared;
-use crate::error::{Error, ErrorKind};
+use crate::codec::Encoding;
+use crate::error::Error;
 use crate::io_thread;
 use crate::launch;
 use crate::link::handshake::Hello;
 use crate::link::packets::Packets;
 use crate::link::reader::Reader;
 use crate::link::tcp::Listener;
-use crate::mailbox::Target;
+use crate::mailbox::{Message, Target};
 use crate::mutex::Mutex;
 use crate::name;
-use crate::options::{Connection, Erlang};
+use crate::options::Connection;
 use crate::process::SpawnRequest;
-use crate::term::{Atom, Term};
+use crate::term::{self, Atom, NoneAsNil, Term};
 use crate::wire::frame::Stream;
-use crate::wire::otp::{Decoder, Encoder, Framing, read_to_origin, write_to_peer};
+use crate::wire::otp::{Decoder, Encoder, Framing, read_to_origin, too_large, write_to_peer};
 
 mod calls;
 mod distribution;
 mod eval;
 mod io_server;
+mod setup;
+mod stacks;
 mod state;
+mod tools;
 mod tunnel;
 
 pub(super) use calls::{raised, start_applications};
 pub use eval::Eval;
 pub(super) use io_server::request as io_request;
+pub(super) use stacks::places;
 pub(super) use state::ErlangNode;
 pub(super) use tunnel::attach as attach_tunnel;
 
@@ -48,61 +52,79 @@ pub(super) async fn prepare(
 ) -> Result<ErlangNode, Error> {
     let LaunchSpec { name, options, .. } = launch_spec;
     let is_control = options.connection == Connection::Distribution;
-    let cookie = options.erlang.as_ref().and_then(Erlang::given_cookie);
-    let member = match options.erlang.as_ref().and_then(Erlang::member) {
-        Some(member) => Some(member.clone()),
-        None if is_control || cookie.is_some() => Some(distribution::own_node(cookie).await?),
-        None => None,
+    let erlang = options.erlang.as_ref();
+    let is_here = launch::erlang::launcher(options).is_none();
+    let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
+    let is_distributed = is_control || cookie.is_some() || erlang.is_some_and(|erlang| erlang.is_distributed);
+    let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
+    let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
+        None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),
+        member => member,
     };
-    if member.is_some() && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
+    if (is_distributed || member.is_some())
+        && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
+    {
         let fault = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
         return Err(Error::option("name", name, fault));
     }
     let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
-    let Some(erlang) = &options.erlang else {
+    let Some(erlang) = erlang else {
         return Ok(ErlangNode { control: Mutex::new(control), ..ErlangNode::default() });
     };
+    if !is_here {
+        if is_distributed {
+            setup::name_elsewhere(request, name, options);
+        }
+        return Ok(ErlangNode::default());
+    }
     let directory = launch_spec.owner.make_dir(name)?;
     // That of an earlier process stays.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
     let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();
     launch::erlang::dump_to(request, &dump);
-    if let Some(release) = erlang.release_directory() {
-        launch::erlang::copy_config(request, release, &directory).map_err(|error| {
-            Error::new(
-                ErrorKind::Io,
-                "starting a peer",
-                format!("cannot copy the configuration of its release: {error}"),
-            )
-        })?;
-    }
     if let Some(listener) = listener {
         launch::erlang::dial(request, &listener.addresses);
     }
-    if let Some(member) = member {
-        write_cookie(&directory, member.cookie()).map_err(|error| {
-            Error::new(ErrorKind::Io, "starting a peer", format!("cannot write its cookie: {error}"))
-        })?;
-        let origin = control.as_ref().map(|(_, process)| distribution::origin(process.pid()));
-        launch::erlang::join(request, name, &member, &directory, origin);
+    if let Some((_, process)) = &control {
+        launch::erlang::add_flags(request, ["-origin", &distribution::origin(process.pid())]);
     }
-    Ok(ErlangNode { dump: Some(dump), control: Mutex::new(control), ..ErlangNode::default() })
+    let invalid = |fault| Error::option("erlang", erlang, fault);
+    let mut setup = setup::Setup { name, options, directory: &directory, request };
+    let booted = setup.add_code(erlang).await.map_err(invalid)?;
+    if let Some(member) = member {
+        setup.join(&member).await.map_err(invalid)?;
+    }
+    Ok(ErlangNode { dump: Some(dump), booted, control: Mutex::new(control), ..ErlangNode::default() })
 }
 
-/// Writes the cookie where only this user can read it.
-fn write_cookie(home: &Path, cookie: &str) -> io::Result<()> {
-    let path = home.join(".erlang.cookie");
-    match std::fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        // It is there after a restart.
-        _ => {}
+fn is_none_nil(shared: &PeerShared) -> bool {
+    shared.options.erlang.as_ref().is_some_and(|erlang| erlang.is_none_nil)
+}
+
+pub(super) fn append_arguments(shared: &PeerShared, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+    if is_none_nil(shared) { term::append_arguments(&NoneAsNil(args), out) } else { term::append_arguments(args, out) }
+}
+
+/// Encodes a message for a peer, which may be an Erlang node.
+pub(super) fn message(
+    shared: &PeerShared,
+    to: Target,
+    encoding: Encoding,
+    content: &impl Serialize,
+) -> Result<Message, String> {
+    let to = match to {
+        Target::Name(name) if encoding == Encoding::Term => process(shared, &name),
+        to => to,
+    };
+    if is_none_nil(shared) {
+        Message::new(to, encoding, &NoneAsNil(content))
+    } else {
+        Message::new(to, encoding, content)
     }
-    let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o400).open(path)?;
-    io::Write::write_all(&mut file, cookie.as_bytes())
 }
 
 /// The process with this name in the node. Unlike a message to the name alone, one to this pair never fails there.
-pub(super) fn process(shared: &PeerShared, name: &str) -> Target {
+fn process(shared: &PeerShared, name: &str) -> Target {
     let node = shared.erlang.node.get().map_or("nonode@nohost", String::as_str);
     Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))
 }
@@ -123,10 +145,10 @@ pub(super) fn attach(
     shared.outbox.speak_otp(Encoder { framing, translate: write_to_peer });
     // Such a node says no hello.
     shared.greet(Hello { build: 0, os_pid: shared.os_pid(), host: name::short_host(), home: 0 });
-    let stream = Stream::otp(Decoder::new(framing, read_to_origin), shared.frame_limit);
+    let stream = Stream::otp(Decoder::new(framing, read_to_origin).substituting(too_large), shared.frame_limit);
     if let Some((member, process)) = shared.erlang.take_control() {
         let (ours, carried) = Packets::pair()?;
-        distribution::carry(member, process, carried)?;
+        distribution::carry(member, process, carried, context.clone())?;
         rustix::io::ioctl_fionbio(&ours, true)?;
         shared.outbox.open(ours.try_clone()?)?;
         tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(ours)?, stream, context }.run()));

@@ -37,7 +37,7 @@ impl PeerShared {
         let seq = self.calls.number();
         let encode = |out: &mut Vec<u8>| match self.names_encoding() {
             #[cfg(feature = "erlang")]
-            Encoding::Term => crate::term::append_arguments(args, out),
+            Encoding::Term => super::erlang::append_arguments(self, args, out),
             _ => codec::to_message_pack(args, out),
         };
         let frame = self.frame(&ToPeer::Call { seq, function }, &encode, &operation)?;
@@ -50,7 +50,7 @@ impl PeerShared {
         let operation = || format!("cast to `{text}`");
         self.check_node(operation)?;
         self.check_names(&function, &operation)?;
-        let encode = |out: &mut Vec<u8>| crate::term::append_arguments(args, out);
+        let encode = |out: &mut Vec<u8>| super::erlang::append_arguments(self, args, out);
         let frame = self.frame(&ToPeer::Cast { function }, &encode, &operation)?;
         self.send_frame(&frame, operation)
     }
@@ -89,11 +89,10 @@ impl PeerShared {
         let operation = format!("message to mailbox `{}`", to.name());
         let encoding = if self.same_build() { Encoding::Postcard } else { self.names_encoding() };
         #[cfg(feature = "erlang")]
-        let to = match to {
-            Target::Name(name) if encoding == Encoding::Term => super::erlang::process(self, &name),
-            to => to,
-        };
-        let message = Message::new(to, encoding, message)
+        let message = super::erlang::message(self, to, encoding, message);
+        #[cfg(not(feature = "erlang"))]
+        let message = Message::new(to, encoding, message);
+        let message = message
             .map_err(|fault| self.error(ErrorKind::Codec, operation, format!("cannot encode the message: {fault}")))?;
         self.post(&message)
     }

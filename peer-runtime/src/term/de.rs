@@ -92,14 +92,20 @@ impl<'de> Deserializer<'de> {
         }
     }
 
-    fn pairs<V: Visitor<'de>>(&mut self, token: &Token<'_>, visitor: V) -> Result<V::Value> {
+    fn pairs<V: Visitor<'de>>(&mut self, token: &Token<'de>, visitor: V) -> Result<V::Value> {
+        let mut field_names = None;
         let (left, is_map) = match token {
+            Token::Record { fields, names, .. } => {
+                let names = field_names.insert(Reader::new(names));
+                let (_module, _record) = (names.skip()?, names.skip()?);
+                (*fields, true)
+            }
             Token::Map(pairs) => (*pairs, true),
             Token::Nil => (0, true),
             Token::List(pairs) => (*pairs, false),
             _ => return self.wrong("a map"),
         };
-        let mut pairs = Pairs { of: self, left, is_map, is_flag: false, key: &[] };
+        let mut pairs = Pairs { of: self, left, is_map, is_flag: false, field_names, key: &[] };
         let value = visitor.visit_map(&mut pairs)?;
         if pairs.left > 0 {
             return Err(InvalidTerm::new(format_args!("there are {} pairs too many", pairs.left)));
@@ -141,7 +147,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
                 Err(_) => visitor.visit_borrowed_bytes(bytes),
             },
             token @ (Token::Integer(_) | Token::Big { .. }) => self.integer(&token, visitor),
-            token @ Token::Map(_) => self.pairs(&token, visitor),
+            token @ (Token::Map(_) | Token::Record { .. }) => self.pairs(&token, visitor),
             Token::Tuple(items) => self.sequence(Items::Terms(items), visitor),
             token @ (Token::Text(_) | Token::Nil | Token::List(_)) => self.items(token, None, visitor),
             _ => self.wrong("data; `peer::erlang::Term` takes everything"),
@@ -380,6 +386,8 @@ struct Pairs<'a, 'de> {
     is_map: bool,
     /// Whether the last key has no value: in a list of options, `binary` is `{binary, true}`.
     is_flag: bool,
+    /// The keys of a native record, which precede all values.
+    field_names: Option<Reader<'de>>,
     /// The last key.
     key: &'de [u8],
 }
@@ -392,6 +400,10 @@ impl<'de> MapAccess<'de> for &mut Pairs<'_, 'de> {
             return Ok(None);
         }
         self.left -= 1;
+        if let Some(names) = &mut self.field_names {
+            self.key = names.skip()?;
+            return seed.deserialize(&mut Deserializer::new(Reader::new(self.key))).map(Some);
+        }
         self.is_flag = false;
         if !self.is_map {
             match self.of.next()? {

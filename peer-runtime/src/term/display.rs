@@ -149,6 +149,13 @@ impl Display for Term {
                 reference.numbers.iter().rev().try_for_each(|number| write!(f, ".{number}"))?;
                 f.write_char('>')
             }
+            Self::Record { name, fields, .. } => {
+                write!(f, "#{}:{}{{", name.0, name.1)?;
+                for (at, (field, value)) in fields.iter().enumerate() {
+                    write!(f, "{}{field} = {value}", if at > 0 { "," } else { "" })?;
+                }
+                f.write_char('}')
+            }
             Self::Function(_) => f.write_str("#Fun<>"),
         }
     }

@@ -5,6 +5,7 @@ use super::reader::{Reader, Token};
 // The names of newtypes that both know. For other formats, they are newtypes as any other.
 pub(super) const ATOM: &str = "peer::erlang::Atom";
 pub(super) const CHARLIST: &str = "peer::erlang::Charlist";
+pub(super) const NONE_AS_NIL: &str = "peer::erlang::NoneAsNil";
 pub(super) const TERM: &str = "peer::erlang::Term";
 
 /// The atom of a variant or of a struct: its name in `snake_case`, as serde's `rename_all` writes it. Only a name in

@@ -58,6 +58,13 @@ pub(crate) enum Token<'a> {
     Tuple(usize),
     /// So many keys follow, each with its value.
     Map(usize),
+    /// A native record. The values of its fields follow.
+    Record {
+        fields: usize,
+        is_exported: bool,
+        /// Encoded atoms: the module, the record, and each field.
+        names: &'a [u8],
+    },
     Pid {
         node: Cow<'a, str>,
         id: u32,
@@ -83,7 +90,7 @@ impl Token<'_> {
     fn parts(&self) -> usize {
         match self {
             Self::List(items) => items + 1,
-            Self::Tuple(items) => *items,
+            Self::Tuple(items) | Self::Record { fields: items, .. } => *items,
             Self::Map(pairs) => pairs * 2,
             _ => 0,
         }
@@ -223,6 +230,13 @@ impl<'a> Reader<'a> {
                 let pairs = self.length()?;
                 Token::Map(self.count(pairs, 2)?)
             }
+            tag::RECORD => {
+                let (fields, is_exported, names) = (self.length()?, self.u8()? & 1 == 1, self.0);
+                for _ in 0..self.count(fields, 3)? + 2 {
+                    self.atom()?;
+                }
+                Token::Record { fields, is_exported, names: &names[..names.len() - self.0.len()] }
+            }
             tag::PID | tag::NEW_PID => Token::Pid {
                 node: self.atom()?,
                 id: self.u32()?,
@@ -311,6 +325,28 @@ impl<'a> Reader<'a> {
             }
         }
         Ok(&all[..all.len() - self.0.len()])
+    }
+
+    /// The first key that a map in the remaining terms has twice.
+    pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Fault> {
+        let mut keys = Vec::new();
+        while !self.0.is_empty() {
+            if self.small_integer().is_none()
+                && let Token::Map(pairs @ 2..) = self.next()?
+            {
+                let mut map = self.clone();
+                keys.clear();
+                for _ in 0..pairs {
+                    keys.push(map.skip()?);
+                    map.skip()?;
+                }
+                keys.sort_unstable();
+                if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
+                    return Ok(Some(pair[0]));
+                }
+            }
+        }
+        Ok(None)
     }
 
     fn check_depth(&mut self, depth: usize) -> Result<(), Fault> {

@@ -2,8 +2,9 @@
 
 use serde::ser::{self, Error, Serialize};
 
+use super::display::shown;
 use super::error::InvalidTerm;
-use super::mapping::{ATOM, CHARLIST, TERM, needs_some, snake};
+use super::mapping::{ATOM, CHARLIST, NONE_AS_NIL, TERM, needs_some, snake};
 use super::reader::{DEPTH, LONGEST_ATOM, Reader};
 use super::{tag, writer};
 
@@ -41,17 +42,40 @@ pub(crate) struct Serializer<'a> {
     last: Last,
     /// Whether the next value is an array. For serde it is a tuple, and for Erlang a list.
     is_array: bool,
+    /// The atom for `None`.
+    none: &'static str,
+    /// Whether it has written a map whose keys no struct has fixed.
+    may_repeat_keys: bool,
 }
 
 impl<'a> Serializer<'a> {
     pub(crate) fn new(out: &'a mut Vec<u8>) -> Self {
-        Self { out, style: Style::Binary, last: Last::Other, is_array: false }
+        Self {
+            out,
+            style: Style::Binary,
+            last: Last::Other,
+            is_array: false,
+            none: "undefined",
+            may_repeat_keys: false,
+        }
     }
 
     /// Writes a value. Only its type says whether it is an array.
     pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.is_array = std::any::type_name::<T>().trim_start_matches('&').starts_with('[');
         value.serialize(self)
+    }
+
+    /// Writes a value for another node, which would end or disconnect at a map with a repeated key.
+    pub(crate) fn add_checked<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        let start = self.out.len();
+        self.add(value)?;
+        if self.may_repeat_keys
+            && let Some(key) = Reader::new(&self.out[start..]).repeated_key()?
+        {
+            return Err(Error::custom(format_args!("a map has the key {} twice", shown(key))));
+        }
+        Ok(())
     }
 
     /// Writes a value that is inside another one.
@@ -167,7 +191,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     }
 
     fn serialize_none(self) -> Result {
-        writer::atom(self.out, "undefined");
+        writer::atom(self.out, self.none);
         Ok(())
     }
 
@@ -202,7 +226,13 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         match name {
             ATOM => self.style = Style::Atom,
             CHARLIST => self.style = Style::Charlist,
-            TERM => self.style = Style::Term,
+            TERM => (self.style, self.may_repeat_keys) = (Style::Term, true),
+            NONE_AS_NIL => {
+                let outer = std::mem::replace(&mut self.none, "nil");
+                let written = self.add(value);
+                self.none = outer;
+                return written;
+            }
             _ => {}
         }
         self.inner(value)
@@ -258,6 +288,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
     /// Serde does not know the length of a struct with `flatten`. Its keys are atoms, as those of other structs.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
+        self.may_repeat_keys = true;
         let keys = if length.is_none() { Style::Key } else { Style::Binary };
         Ok(Parts { keys, ..self.parts(tag::MAP) })
     }

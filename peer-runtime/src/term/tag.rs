@@ -1,5 +1,6 @@
 //! The first bytes of terms: erts, "External Term Format".
 
+pub(super) const RECORD: u8 = 67;
 pub(super) const NEW_FLOAT: u8 = 70;
 pub(super) const BIT_BINARY: u8 = 77;
 pub(super) const COMPRESSED: u8 = 80;
@@ -13,7 +14,7 @@ pub(super) const ATOM: u8 = 100;
 pub(super) const REFERENCE: u8 = 101;
 pub(super) const PORT: u8 = 102;
 pub(super) const PID: u8 = 103;
-pub(super) const SMALL_TUPLE: u8 = 104;
+pub(crate) const SMALL_TUPLE: u8 = 104;
 pub(super) const LARGE_TUPLE: u8 = 105;
 pub(super) const NIL: u8 = 106;
 pub(super) const STRING: u8 = 107;

@@ -73,6 +73,20 @@ impl Charlist {
     }
 }
 
+/// A value for Elixir: each `None` in it becomes `nil` instead of `undefined`.
+///
+/// [`Erlang::none_as_nil`](crate::erlang::Erlang::none_as_nil) does this for everything that a test sends to a peer.
+///
+/// ```
+/// use peer::erlang::{NoneAsNil, Term};
+/// let stock = [Some(3), None];
+/// assert_eq!(Term::new(&(NoneAsNil(stock), stock))?.to_string(), "{[3,nil],[3,undefined]}");
+/// # Ok::<(), peer::erlang::InvalidTerm>(())
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename = "peer::erlang::NoneAsNil")]
+pub struct NoneAsNil<T>(pub T);
+
 /// The identifier of a process of an Erlang node.
 ///
 /// ```
@@ -163,6 +177,15 @@ pub enum Term {
     Reference(Reference),
     /// A function, which only Erlang can call.
     Function(Vec<u8>),
+    /// A native record, from OTP 29 on. Older nodes cannot read it.
+    Record {
+        /// The module that defines it, and its name.
+        name: Box<(Atom, Atom)>,
+        /// Whether other modules may use it.
+        is_exported: bool,
+        /// The fields, in the order of the definition.
+        fields: Vec<(Atom, Term)>,
+    },
 }
 
 /// The pairs of a map. Their order does not count.
@@ -198,6 +221,16 @@ impl Term {
         Ok(terms)
     }
 
+    fn read_record(reader: &mut Reader<'_>, count: usize, is_exported: bool, names: &[u8]) -> Result<Self, Fault> {
+        let mut names = Reader::new(names);
+        let mut next_name = || names.atom().map(|name| Atom::new(name.into_owned()));
+        let (name, mut fields) = (Box::new((next_name()?, next_name()?)), Vec::new());
+        for _ in 0..count {
+            fields.push((next_name()?, Self::read(reader)?));
+        }
+        Ok(Self::Record { name, is_exported, fields })
+    }
+
     /// Reads one term. The reader is from [`Reader::whole`], so the depth is bounded, and so is the memory.
     fn read(reader: &mut Reader<'_>) -> Result<Self, Fault> {
         if let Some(number) = reader.small_integer() {
@@ -228,6 +261,7 @@ impl Term {
                 }
                 Self::Map(Pairs(read))
             }
+            Token::Record { fields, is_exported, names } => Self::read_record(reader, fields, is_exported, names)?,
             Token::Pid { node, id, serial, creation } => Self::Pid(Pid { node: atom(node), id, serial, creation }),
             Token::Port { node, id, creation } => Self::Port(atom(node), id, creation),
             Token::Reference { node, creation, numbers } => {
@@ -270,6 +304,12 @@ impl Term {
                     key.append(out);
                     value.append(out);
                 }
+            }
+            Self::Record { name, is_exported, fields } => {
+                writer::record(out, fields.len(), *is_exported);
+                let names = [&name.0, &name.1].into_iter().chain(fields.iter().map(|(name, _)| name));
+                names.for_each(|name| writer::atom(out, &name.0));
+                fields.iter().for_each(|(_, value)| value.append(out));
             }
             Self::Pid(pid) => pid.append(out),
             Self::Port(node, id, creation) => writer::port(out, node.as_str(), *id, *creation),

@@ -51,6 +51,12 @@ pub(crate) fn map(out: &mut Vec<u8>, pairs: usize) {
     long(out, tag::MAP, pairs);
 }
 
+/// Appends the beginning of a native record. Its module, its name, the field names and the values follow.
+pub(super) fn record(out: &mut Vec<u8>, fields: usize, is_exported: bool) {
+    long(out, tag::RECORD, fields);
+    out.push(is_exported.into());
+}
+
 pub(crate) fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
     long(out, tag::BINARY, bytes.len());
     out.extend_from_slice(bytes);

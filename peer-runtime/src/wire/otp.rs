@@ -4,7 +4,7 @@
 //! this crate only. Messages that Erlang nodes do not have are dropped.
 
 use super::frame;
-use super::message::{self, Function, ToOrigin, ToPeer};
+use super::message::{self, Function, Refusal, ToOrigin, ToPeer};
 use crate::codec::Encoding;
 use crate::mailbox::Target;
 use crate::term::reader::{Fault, Reader, Token};
@@ -209,6 +209,28 @@ pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault
         _ => return Err(Fault::Other("a message of OTP's `peer` to an origin")),
     }
     out.extend_from_slice(reader.rest());
+    Ok(())
+}
+
+/// Replaces a term from a peer that exceeds the limit, so that only its own operation fails.
+pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
+    let mut reader = begun(head)?;
+    let (items, name) = (reader.tuple()?, reader.atom()?);
+    let text = &format!("the {name} has {length} bytes, and the limit is {limit}: raise `frame_limit`");
+    match (&*name, items) {
+        ("reply", 4) => {
+            message::header(&ToOrigin::Refused { seq: reader.unsigned()?, refusal: Refusal::TooLarge, text }, out);
+        }
+        ("message", 3) => message::header(&ToOrigin::Note { text: &format!("dropped: {text}") }, out),
+        // Its sender waits for an answer.
+        ("io_request", 4) => {
+            message::header(&ToOrigin::IoRequest, out);
+            out.extend([reader.skip()?, reader.skip()?].concat());
+            begin(out, 2, "put_chars");
+            writer::binary(out, format!("[peer] dropped: {text}\n").as_bytes());
+        }
+        _ => return Err(Fault::Other("a message of OTP's `peer` to an origin")),
+    }
     Ok(())
 }
 

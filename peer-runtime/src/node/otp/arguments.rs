@@ -2,48 +2,48 @@
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
+use crate::dist::flags::{Flag, is_flag};
 use crate::term::{Pid, Term};
 use crate::wire::message::Connect;
 
 /// What the arguments say.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Arguments {
-    /// The part of the node's name before the `@`.
-    pub(super) name: String,
-    pub(super) host: Option<String>,
+    /// The flags of `erl`.
+    pub(super) flags: Vec<Flag>,
     pub(super) connect: Connect,
-    /// Whether the node is a part of a cluster.
-    pub(super) is_distributed: bool,
-    /// Whether the node must not register its name.
-    pub(super) is_unregistered: bool,
-    pub(super) cookie: Option<String>,
-    /// Whether the node shows the steps of its boot.
-    pub(super) is_debugged: bool,
     /// The process of the origin, if distribution carries the control connection.
     pub(super) control: Option<Pid>,
-    /// Variables of the environment: `-env NAME VALUE`.
-    pub(super) env: Vec<(OsString, OsString)>,
     /// The arguments of the program itself.
     pub(super) args: Vec<OsString>,
     /// The positions of all others, which main does not see.
     pub(super) consumed: Vec<usize>,
 }
 
-/// The flags of `erl` that Common Test and the users of `peer` add, and how many values each has. They mean nothing here.
-const IGNORED: [(&str, usize); 10] = [
+/// The flags of `erl` that have a fixed number of values. The program receives unknown flags.
+const FIXED: [(&str, usize); 18] = [
     ("-detached", 0),
+    ("-hidden", 0),
+    ("-init_debug", 0),
+    ("-no_epmd", 0),
+    ("-nocookie", 0),
     ("-noinput", 0),
     ("-noshell", 0),
-    ("-hidden", 0),
     ("-peer_detached", 0),
+    ("-args_file", 1),
     ("-connect_all", 1),
-    ("-start_epmd", 1),
-    ("-pa", 1),
-    ("-pz", 1),
+    ("-dist_listen", 1),
+    ("-epmd_module", 1),
+    ("-erl_epmd_port", 1),
+    ("-name", 1),
     ("-proto_dist", 1),
+    ("-sname", 1),
+    ("-start_epmd", 1),
+    ("-env", 2),
 ];
 
 impl Arguments {
@@ -51,50 +51,28 @@ impl Arguments {
     pub(super) fn find(args: &[OsString]) -> Option<Self> {
         let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
         let user = (1..args.len()).rev().find(|at| text(*at) == Some("-user") && text(at + 1) == Some("peer"))?;
-        let mut found = Self {
-            name: "nonode".to_owned(),
-            host: Some("nohost".to_owned()),
-            connect: Connect::StandardIo,
-            is_distributed: false,
-            is_unregistered: false,
-            cookie: None,
-            is_debugged: false,
-            control: None,
-            env: Vec::new(),
-            args: Vec::new(),
-            consumed: Vec::new(),
-        };
-        let (mut at, mut starts) = (1, true);
+        let words_from = |first: usize| (first..).map_while(text).take_while(|word| !is_flag(word));
+        let (flags, program, consumed) = Default::default();
+        let mut found = Self { flags, connect: Connect::StandardIo, control: None, args: program, consumed };
+        let mut at = 1;
         while at < args.len() {
             let flag = text(at).unwrap_or_default();
             let values = match flag {
                 "-user" if at == user => 1,
-                "-sname" | "-name" => {
-                    let name = text(at + 1).unwrap_or_default();
-                    let (name, host) = name.split_once('@').map_or((name, None), |(name, host)| (name, Some(host)));
-                    (found.name, found.host) = (name.to_owned(), host.map(str::to_owned));
-                    found.is_distributed = true;
-                    1
+                // Behind the name of a node, the cookie is only for that one.
+                "-setcookie" if text(at + 1).is_some_and(|node| node.contains('@')) => {
+                    words_from(at + 1).count().clamp(1, 2)
                 }
-                "-no_epmd" => {
-                    found.is_unregistered = true;
-                    0
+                "-setcookie" => 1,
+                "-kernel" => (words_from(at + 1).count() / 2).max(1) * 2,
+                "-pa" | "-pz" => {
+                    let is_code = |word: &&str| word.ends_with("ebin") || Path::new(word).is_dir();
+                    1 + words_from(at + 2).take_while(is_code).count()
                 }
-                "-init_debug" => {
-                    found.is_debugged = true;
-                    0
-                }
-                "-setcookie" => {
-                    // Behind the name of a node, the cookie is only for that one.
-                    let values = if text(at + 2).is_some_and(|next| !next.starts_with('-')) { 2 } else { 1 };
-                    found.cookie = text(at + 1).filter(|_| values == 1).map(str::to_owned).or(found.cookie);
-                    values
-                }
-                "-kernel" => {
-                    if (text(at + 1), text(at + 2)) == (Some("start_distribution"), Some("false")) {
-                        starts = false;
-                    }
-                    2
+                "-extra" if at > user => {
+                    found.consumed.push(at);
+                    found.args.extend_from_slice(&args[at + 1..]);
+                    break;
                 }
                 "-origin" => {
                     let port = text(at + 2).and_then(|port| port.parse().ok());
@@ -108,13 +86,7 @@ impl Arguments {
                         None => 1,
                     }
                 }
-                "-env" => {
-                    if let [name, value] = args.get(at + 1..at + 3).unwrap_or_default() {
-                        found.env.push((name.clone(), value.clone()));
-                    }
-                    2
-                }
-                _ => match IGNORED.iter().find(|(ignored, _)| *ignored == flag) {
+                _ => match FIXED.iter().find(|(fixed, _)| *fixed == flag) {
                     Some((_, values)) => *values,
                     None => {
                         found.args.push(args[at].clone());
@@ -123,10 +95,12 @@ impl Arguments {
                     }
                 },
             };
-            found.consumed.extend(at..(at + values + 1).min(args.len()));
-            at += values + 1;
+            let end = (at + values + 1).min(args.len());
+            let values = args[at + 1..end].iter().map(|value| value.to_string_lossy().into_owned()).collect();
+            found.flags.push(Flag { name: flag.to_owned(), values });
+            found.consumed.extend(at..end);
+            at = end;
         }
-        found.is_distributed &= starts;
         Some(found)
     }
 }
@@ -155,15 +129,18 @@ mod tests {
         let tcp =
             "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: 4000 -env A b --port 5 x";
         let tcp = found(tcp).unwrap();
-        assert_eq!((&*tcp.name, tcp.host.as_deref()), ("a", Some("localhost")));
+        assert_eq!(tcp.flags[0].values, ["a@localhost"]);
         let addresses = vec!["127.0.0.1:4000".parse().unwrap(), "[fe80::]:4000".parse().unwrap()];
         assert_eq!(tcp.connect, Connect::Tcp { addresses, heartbeat: false });
         assert_eq!(tcp.args, ["--port", "5", "x"]);
-        assert_eq!(tcp.env, [("A".into(), "b".into())]);
+        assert_eq!(tcp.flags[5].values, ["A", "b"]);
         assert_eq!(tcp.consumed, (1..13).collect::<Vec<_>>());
         let standard_io = found("db -user peer -setcookie c").unwrap();
         assert_eq!((standard_io.connect, standard_io.args.len()), (Connect::StandardIo, 0));
-        assert_eq!((standard_io.is_distributed, standard_io.cookie.as_deref()), (false, Some("c")));
+        assert_eq!(standard_io.flags[1].values, ["c"]);
+        let lists =
+            found("db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n").unwrap();
+        assert_eq!(lists.args, ["x", "y", "z", "-name", "n"]);
         // `term_to_binary(self())` of a node `a@b`.
         let dist = found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c").unwrap();
         assert_eq!(dist.control.unwrap().to_string(), "<a@b.5.0>");

@@ -4,6 +4,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 use super::exception::{self, Raised, refused};
+use super::settings::full_name;
 use crate::dist;
 use crate::mutex::Mutex;
 use crate::node::halt;
@@ -72,13 +73,18 @@ pub(super) fn built_in(
         ("erlang", "node", []) => Term::Atom(Atom::new(node.name.clone())),
         ("erlang", "is_alive", []) => atom("false"),
         ("net_kernel", "start", [Term::List(options)]) => match options.first() {
-            Some(Term::Atom(name)) => match become_distributed(node, name.as_str()) {
-                Ok(pid) => pair(atom("ok"), pid),
-                Err(why) => pair(atom("error"), string(&why)),
-            },
+            Some(Term::Atom(name)) => {
+                match become_distributed(node, name.as_str(), options.contains(&atom("longnames"))) {
+                    Ok(pid) => pair(atom("ok"), pid),
+                    Err(why) => pair(atom("error"), string(&why)),
+                }
+            }
             _ => return Some(badarg()),
         },
-        ("erlang", "nodes", _) => Term::List(Vec::new()),
+        ("erlang", "nodes", [kinds]) => {
+            return Some(dist::nodes(kinds, &Atom::new(node.name.clone()), Vec::new()).map_or_else(badarg, Ok));
+        }
+        ("erlang", "nodes", []) => Term::List(Vec::new()),
         ("erlang", "whereis", [_]) => atom("undefined"),
         ("erlang", "statistics", [Term::Atom(what)]) if what == "wall_clock" => {
             pair(integer(BEGUN.elapsed().as_millis()), integer(0))
@@ -130,11 +136,11 @@ fn cluster(node: &NodeRuntime) -> Option<&Arc<dist::Node>> {
 }
 
 /// Makes the node a part of a cluster after its start.
-fn become_distributed(node: &'static NodeRuntime, name: &str) -> Result<Term, String> {
+fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
     let Some(otp) = node.otp.as_ref().filter(|otp| otp.cluster.get().is_none()) else {
         return Err("it is distributed already".to_owned());
     };
-    let joined = super::cluster::join(name, None).map_err(|error| error.to_string())?;
+    let joined = super::cluster::join(&full_name(name, is_long, None)?, &otp.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
     // Two calls at once would have used the same name, so one of them has failed.
     let _ = otp.cluster.set(joined);

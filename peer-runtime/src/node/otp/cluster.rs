@@ -1,41 +1,21 @@
 //! A peer of Erlang as a part of a cluster. Distribution can also carry its control connection.
 
-use std::fs;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::dist::{self, EPMD_PORT, Event, Item, Member, Process, encoded};
+use super::settings::Settings;
+use crate::dist::{self, Event, Item, Member, Process, encoded};
 use crate::error::Error;
 use crate::io_thread;
 use crate::link::packets::Packets;
-use crate::name;
 use crate::term::reader::Reader;
 use crate::term::{Pid, Term};
 use crate::threads;
 use crate::timeouts::{CALL, Deadline};
 
 /// Joins the cluster of the origin.
-pub(super) fn join(name: &str, cookie: Option<String>) -> Result<Arc<dist::Node>, Error> {
-    let name = if name.contains('@') { name.to_owned() } else { format!("{name}@{}", name::short_host()) };
-    let port = std::env::var("ERL_EPMD_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(EPMD_PORT);
-    let options = dist::node().name(name).epmd_port(port);
-    let options = match cookie.or_else(cookie_of_user) {
-        Some(cookie) => options.cookie(cookie),
-        None => options,
-    };
-    threads::block_on(options.start()).map(Arc::new)
-}
-
-/// The cookie that all Erlang nodes of a user have by default.
-fn cookie_of_user() -> Option<String> {
-    let home = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".erlang.cookie"));
-    let config = std::env::var_os("XDG_CONFIG_HOME").map(|home| PathBuf::from(home).join("erlang/.erlang.cookie"));
-    [home, config]
-        .into_iter()
-        .flatten()
-        .find_map(|path| fs::read_to_string(path).ok())
-        .map(|text| text.trim().to_owned())
+pub(super) fn join(name: &str, settings: &Settings) -> Result<Arc<dist::Node>, String> {
+    threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(|error| error.to_string())
 }
 
 /// Carries the control connection between this node and the process `origin`. Calls `lost` when one of them ends.

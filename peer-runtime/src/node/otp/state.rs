@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::cluster;
 use super::console::Console;
+use super::settings::Settings;
 use crate::dist;
 use crate::mutex::Mutex;
 use crate::term::Pid;
@@ -19,6 +20,7 @@ pub(in crate::node) struct OtpNode {
     pub(in crate::node) console: Console,
     /// Set if it is a part of a cluster.
     pub(in crate::node) cluster: OnceLock<Arc<dist::Node>>,
+    pub(super) settings: Settings,
     joins: Mutex<Option<Joins>>,
     /// The original standard error, for what cannot reach the console.
     errors: OwnedFd,
@@ -27,17 +29,21 @@ pub(in crate::node) struct OtpNode {
 /// The cluster that a node is to join.
 pub(super) struct Joins {
     pub(super) name: String,
-    pub(super) cookie: Option<String>,
-    pub(super) is_unregistered: bool,
     /// The process that controls the node, and the socket whose other end is the control connection.
     pub(super) control: Option<(Pid, UnixStream)>,
 }
 
 impl OtpNode {
     /// `console` is the reading end of the node's own output.
-    pub(super) fn new(framing: Framing, console: OwnedFd, joins: Option<Joins>, errors: OwnedFd) -> io::Result<Self> {
+    pub(super) fn new(
+        framing: Framing,
+        console: OwnedFd,
+        settings: Settings,
+        joins: Option<Joins>,
+        errors: OwnedFd,
+    ) -> io::Result<Self> {
         let console = Console::new(console)?;
-        Ok(Self { framing, console, cluster: OnceLock::new(), joins: Mutex::new(joins), errors })
+        Ok(Self { framing, console, cluster: OnceLock::new(), settings, joins: Mutex::new(joins), errors })
     }
 
     pub(in crate::node) fn encoder(&self) -> Encoder {
@@ -51,11 +57,8 @@ impl OtpNode {
 
     /// Joins its cluster, if it has one. Calls `lost` when distribution carries the control connection and loses it.
     pub(in crate::node) fn join(&self, lost: fn() -> !) -> io::Result<()> {
-        let Some(Joins { name, cookie, is_unregistered, control }) = self.joins.lock().take() else { return Ok(()) };
-        if is_unregistered {
-            return Err(self.failed(&format!("`-no_epmd` forbids to register the name `{name}`")));
-        }
-        let node = cluster::join(&name, cookie).map_err(|error| self.failed(&error.to_string()))?;
+        let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
+        let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why))?;
         if let Some((origin, socket)) = control {
             cluster::carry(Arc::clone(&node), origin, socket, lost);
         }
@@ -78,6 +81,6 @@ impl OtpNode {
         // Without it, nothing can read the error.
         let _ = rustix::stdio::dup2_stderr(&self.errors);
         // Newer releases read messages from here, too, so this must not look like one.
-        io::Error::other(why.escape_default().to_string())
+        io::Error::other(why.replace(|char: char| !char.is_ascii(), "?"))
     }
 }

@@ -2,45 +2,35 @@
 
 use std::sync::Arc;
 
+use crate::dist::encoded;
 use crate::error::{Class, Exception};
 use crate::io_thread;
 use crate::origin::pending_calls::{CallAnswer, QUESTION};
 use crate::origin::shared::PeerShared;
 use crate::term::{self, Atom, Term};
-use crate::timeouts::{APPLICATION, Deadline, EXCEPTION_TEXT};
+use crate::timeouts::{Deadline, EXCEPTION_TEXT};
 use crate::wire::message::{self, Function, Refusal, ToPeer};
 
 /// Starts the applications of a node that has booted. Then the node counts as started. Returns false if one fails.
 pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: String) -> bool {
     // Set once: a node starts once.
     let _ = shared.erlang.node.set(node);
-    let apps = shared.options.erlang.as_ref().map_or(&[][..], |erlang| erlang.apps());
-    for app in apps {
-        // Permanent: if one ends, so does the node, as in a release.
-        let args = (Atom::new(app.clone()), Atom::constant("permanent"));
-        let started = call(shared, "application", "ensure_all_started", &args, Deadline::after(APPLICATION)).await;
-        let fault = match started {
-            Some(Ok(result)) => match result.get::<Result<Term, Term>>() {
-                Ok(Ok(_)) => continue,
-                Ok(Err(reason)) => reason.to_string(),
-                Err(_) => result.to_string(),
-            },
-            Some(Err(exception)) => exception.to_string(),
-            None => "the node did not answer".to_owned(),
-        };
-        let help = match &fault {
-            fault if !fault.contains("no such file") => "",
-            fault if fault.contains("elixir.app") => "; add `.elixir()`",
-            _ => "; add its directory with `.pa(..)`",
-        };
-        // Set once: nothing is started after it.
-        let fault = format!("the application `{app}` did not start: {fault}{help}");
-        shared.note(&fault);
-        let _ = shared.erlang.fault.set(fault);
-        return false;
+    match applications(shared).await {
+        Some(Ok(())) => {}
+        Some(Err(fault)) => {
+            shared.note(&fault);
+            // Set once: nothing is started after it.
+            let _ = shared.erlang.fault.set(fault);
+            return false;
+        }
+        None => {
+            // Its exit status and its crash dump say why.
+            shared.wait_gone().await;
+            return false;
+        }
     }
     let node = shared.erlang.node.get().cloned().unwrap_or_default();
-    if let Some(member) = shared.options.erlang.as_ref().and_then(|erlang| erlang.member()) {
+    if let Some(member) = shared.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
         // So that a monitor reports its end. Fails if it has ended already.
         member.connect(&node).await;
     }
@@ -48,6 +38,49 @@ pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: Str
     let name = if node.starts_with("nonode@") { shared.node() } else { node };
     shared.started(&name);
     true
+}
+
+/// Checks the applications of the boot, and starts those of the options. Returns `None` if the node is ending.
+async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
+    #[derive(serde::Deserialize)]
+    struct Applications {
+        started: Vec<(Atom, Term)>,
+    }
+    let erlang = shared.options.erlang.as_ref()?;
+    // `wait_boot` limits the whole start.
+    let deadline = Deadline::at(None);
+    // OTP reports the start even if a permanent application has failed. Then its controller no longer answers.
+    let info = match call_encoded(shared, "application", "info", &encoded::list(&[]), deadline).await {
+        CallAnswer::Reply(info) => term::decode(&info).ok(),
+        // The controller has answered, beyond a small `frame_limit`.
+        CallAnswer::Refused(..) => None,
+        _ => return None,
+    };
+    if let Some(Applications { started }) = info
+        && let Some(app) = shared.erlang.booted.iter().find(|app| !started.iter().any(|(name, _)| name == *app))
+    {
+        return Some(Err(format!("the application `{app}` of the release did not start")));
+    }
+    for app in &erlang.apps {
+        // Permanent: if one ends, so does the node, as in a release.
+        let args = (Atom::new(app.clone()), Atom::constant("permanent"));
+        let fault = match call(shared, "application", "ensure_all_started", &args, deadline).await? {
+            Ok(result) => match result.get::<Result<Term, Term>>() {
+                Ok(Ok(_)) => continue,
+                Ok(Err(reason)) => reason.to_string(),
+                Err(_) => result.to_string(),
+            },
+            Err(exception) => exception.to_string(),
+        };
+        let help = match &fault {
+            fault if !fault.contains("no such file") => "",
+            fault if !fault.contains("elixir.app") => "; add its directory with `.pa(..)`",
+            _ if erlang.is_elixir => "; install Elixir, or add its directories with `.pa(..)`",
+            _ => "; add `.elixir()`",
+        };
+        return Some(Err(format!("the application `{app}` did not start: {fault}{help}")));
+    }
+    Some(Ok(()))
 }
 
 /// Calls a function for the origin itself. Returns `None` without an answer.
@@ -125,7 +158,7 @@ const PEER: Term = Term::Atom(Atom::constant("peer"));
 
 async fn text(shared: &PeerShared, exception: &Exception) -> Option<String> {
     let args = (Atom::new(exception.class.to_string()), &exception.reason, &exception.stack);
-    let has_elixir = shared.options.erlang.as_ref().is_some_and(|erlang| erlang.has_elixir());
+    let has_elixir = shared.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir);
     let (module, name) = if has_elixir { ("Exception", "format") } else { ("erl_error", "format_exception") };
     let text = call(shared, module, name, &args, Deadline::after(EXCEPTION_TEXT)).await?.ok()?;
     Some(text.characters()?.trim().to_owned())

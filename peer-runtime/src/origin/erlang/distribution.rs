@@ -7,30 +7,42 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use crate::dist::gen_server::{self, Request};
-use crate::dist::{self, Event, Outcome, Process};
+use crate::dist::{self, Event, NodeEvent, Outcome, Process};
 use crate::error::Error;
 use crate::io_thread::{self, Pending};
 use crate::link::packets::Packets;
+use crate::name;
+use crate::origin::connection::{ConnectionContext, ConnectionEvent};
 use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Term, writer};
 use crate::timeouts::{Deadline, UNLIMITED};
 
-/// The node of this process for peers that name no other. Each cookie has one; the default cookie is random.
-pub(super) async fn own_node(cookie: Option<&str>) -> Result<dist::Member, Error> {
-    static NODES: Mutex<Vec<(Option<String>, dist::Node)>> = Mutex::const_new(Vec::new());
+/// The node of this process for peers that name no other. Each cookie has one for short names and one for long names. The
+/// default cookie is random.
+pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<dist::Member, Error> {
+    static NODES: Mutex<Vec<(Option<String>, bool, dist::Node)>> = Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
-    if let Some((_, node)) = nodes.iter().find(|(its, _)| its.as_deref() == cookie) {
+    if let Some((.., node)) = nodes.iter().find(|node| (node.0.as_deref(), node.1) == (cookie, is_long)) {
         return Ok(node.member());
     }
-    let node = cookie.map_or_else(dist::node, |cookie| dist::node().cookie(cookie)).start().await?;
+    let name = format!("{}@{}", name::random_name(None), if is_long { "127.0.0.1" } else { "localhost" });
+    let options = cookie.map_or_else(dist::node, |cookie| dist::node().cookie(cookie));
+    // Its peers are on this machine, where the kernel reports their end. A silent one is only paused.
+    let node = options.name(name).ticktime(UNLIMITED).start().await?;
     let member = node.member();
-    nodes.push((cookie.map(str::to_owned), node));
+    nodes.push((cookie.map(str::to_owned), is_long, node));
     Ok(member)
 }
 
 /// Carries the control connection between `socket` and the node that has the pid of `process`, until the socket is closed.
-pub(super) fn carry(member: dist::Member, mut process: Process, socket: UnixStream) -> io::Result<()> {
+pub(super) fn carry(
+    member: dist::Member,
+    mut process: Process,
+    socket: UnixStream,
+    context: ConnectionContext,
+) -> io::Result<()> {
     let mut socket = Packets::new(socket)?;
+    let mut nodes = member.monitor_nodes();
     io_thread::spawn(async move {
         let mut control = Control { member: Arc::new(member), node: None, calls: Pending::new() };
         loop {
@@ -44,6 +56,10 @@ pub(super) fn carry(member: dist::Member, mut process: Process, socket: UnixStre
                     None => return,
                 },
                 Some(reply) = io_thread::next(&mut control.calls), if !control.calls.is_empty() => Some(reply),
+                Ok(change) = nodes.next(UNLIMITED) => {
+                    control.report_silence(change, &context);
+                    None
+                }
                 event = process.next(Deadline::at(None), |_| true) => match event {
                     Some(Event::Message(message)) => control.receive(&process, message).await,
                     Some(_) => None,
@@ -69,6 +85,17 @@ struct Control {
 }
 
 impl Control {
+    /// Ends a node that has missed its ticks. Otherwise it would exit with status 0, as if it had finished.
+    fn report_silence(&self, change: NodeEvent, context: &ConnectionContext) {
+        if let NodeEvent::Down { node, reason } = change
+            && self.node == Some(node)
+            && reason.starts_with(dist::WAS_SILENT)
+        {
+            context.shared.note(&format!("lost the control connection: {reason}"));
+            context.report(ConnectionEvent::Silent);
+        }
+    }
+
     /// Handles a message of the node. Returns what the control process is to receive.
     async fn receive(&mut self, process: &Process, message: Vec<u8>) -> Option<Vec<u8>> {
         if let Request::Call { from, tag, request } = Request::read(&message) {

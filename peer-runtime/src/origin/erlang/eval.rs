@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 use super::super::call::Call;
 use super::super::shared::PeerShared;
 use crate::error::{Error, ErrorKind};
-use crate::term::{Charlist, Term};
+use crate::term::{Atom, Charlist, Term};
 use crate::timeouts::CALL;
 use crate::wire::message::Function;
 
@@ -66,17 +66,24 @@ impl<R> Eval<R> {
 
     /// Runs a text of Elixir if the node has it, otherwise of Erlang.
     async fn run(&self) -> Result<Term, Error> {
-        if self.peer.options.erlang.as_ref().is_some_and(|erlang| erlang.has_elixir()) {
-            // The value, and the variables.
-            return Ok(self.call("Code", "eval_string", (&self.code,)).await?.swap_remove(0));
+        if self.peer.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
+            // `eval_string` returns the value and all variables. The outer call has only one variable.
+            let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
+            return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
         }
-        // Each expression ends with a dot.
-        let dot = if self.code.trim_end().ends_with('.') { "" } else { "." };
-        let code = Charlist::new(format!("{}{dot}", self.code));
-        let tokens = self.valid(self.call("erl_scan", "string", (code,)).await?)?;
-        let parsed = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
-        // `{value, Value, Variables}`.
-        Ok(self.call("erl_eval", "exprs", (parsed, Term::List(Vec::new()))).await?.swap_remove(1))
+        let mut tokens = self.valid(self.call("erl_scan", "string", (Charlist::new(&self.code),)).await?)?;
+        let dot = Term::Atom(Atom::new("dot"));
+        if let Term::List(tokens) = &mut tokens
+            && !matches!(tokens.last(), Some(Term::Tuple(last)) if last.first() == Some(&dot))
+        {
+            let line = Term::Integer(self.code.lines().count().try_into().unwrap_or_default());
+            tokens.push(Term::Tuple(vec![dot, line]));
+        }
+        let body = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
+        // `exprs` returns `{value, Value, Variables}`. Those of `(fun() -> Body end)()` stay in the node.
+        let none = &Term::List(Vec::new());
+        let function = (Atom::new("fun"), 1, (Atom::new("clauses"), [(Atom::new("clause"), 1, none, none, body)]));
+        Ok(self.call("erl_eval", "exprs", ([(Atom::new("call"), 1, function, none)], none)).await?.swap_remove(1))
     }
 
     /// The second item, behind `ok`.

@@ -108,7 +108,7 @@ async fn serve(shared: &Arc<PeerShared>, request: &[u8]) -> Term {
     match parts(&request) {
         Some(("setopts", [Term::List(options)])) => {
             let is_binary = |option: &Term| match option {
-                Term::Atom(name) => Some(true).filter(|_| name == "binary"),
+                Term::Atom(name) if name == "binary" || name == "list" => Some(name == "binary"),
                 Term::Tuple(pair) if pair.first() == Some(&atom("binary")) => Some(pair.last() == Some(&atom("true"))),
                 _ => None,
             };

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::dist::{Member, Process, encoded};
 use crate::mutex::Mutex;
-use crate::term::Term;
+use crate::term::{Atom, Term};
 use crate::wire::message::{BootSpec, Connect};
 
 /// What the origin keeps for such a node.
@@ -19,6 +19,8 @@ pub(in crate::origin) struct ErlangNode {
     pub(in crate::origin) io: IoServer,
     /// Its name for itself: `nonode@nohost` if it is not distributed.
     pub(super) node: OnceLock<String>,
+    /// The applications that the boot of its release starts.
+    pub(super) booted: Vec<Atom>,
     /// Why the node could not start.
     pub(in crate::origin) fault: OnceLock<String>,
     /// The process of this one that controls it over distribution, until it is attached.

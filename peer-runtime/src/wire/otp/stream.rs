@@ -38,11 +38,17 @@ fn is_special(byte: u8) -> bool {
     byte & 0xc3 == 0xc3
 }
 
+/// Appends the message that replaces a term beyond the limit. Takes its first [`HEAD`] bytes, its length and the limit.
+type Substitute = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Fault>;
+
 /// Finds the terms in what this process receives, and translates them.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     framing: Framing,
     translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Fault>,
+    substitute: Option<Substitute>,
+    /// How many bytes of the stream still belong to a term that was replaced.
+    skipped: usize,
     /// The halves of bytes that may be terms, from `start` on.
     halves: Vec<u8>,
     start: usize,
@@ -65,12 +71,30 @@ const AROUND: usize = 8;
 /// The halves of a length, and of the version with which each term begins.
 const START: usize = AROUND + 2;
 const VERSION: [u8; 2] = [tag::VERSION >> 4, tag::VERSION & 15];
+/// Each message is a tuple.
+const TUPLE: [u8; 2] = [tag::SMALL_TUPLE >> 4, tag::SMALL_TUPLE & 15];
+/// The bytes at the start of a term that identify its message. Less than any limit.
+const HEAD: usize = 1024;
 /// How many wrong beginnings of a term are tried. Each costs as much as its length.
 const TRIES: usize = 16;
 
 impl Decoder {
     pub(crate) fn new(framing: Framing, translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Fault>) -> Self {
-        Self { framing, translate, halves: Vec::new(), start: 0, is_unsettled: false, item: Vec::new() }
+        Self {
+            framing,
+            translate,
+            substitute: None,
+            skipped: 0,
+            halves: Vec::new(),
+            start: 0,
+            is_unsettled: false,
+            item: Vec::new(),
+        }
+    }
+
+    /// Makes it skip terms beyond the limit, without storing them.
+    pub(crate) fn substituting(self, substitute: Substitute) -> Self {
+        Self { substitute: Some(substitute), ..self }
     }
 
     /// Whether there is text among the terms.
@@ -85,7 +109,11 @@ impl Decoder {
     /// Takes the next item from `bytes`. Returns how many bytes it has used.
     pub(crate) fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
         match self.framing {
-            Framing::Length => self.next_by_length(bytes, limit),
+            Framing::Length => {
+                let skipped = self.skipped.min(bytes.len());
+                self.skipped -= skipped;
+                self.next_by_length(&bytes[skipped..], limit).map(|(used, item)| (skipped + used, item))
+            }
             Framing::Characters => Ok(self.next_by_characters(bytes, limit)),
         }
     }
@@ -94,6 +122,13 @@ impl Decoder {
         let Some((length, rest)) = bytes.split_first_chunk() else { return Ok((0, None)) };
         let length = u32::from_be_bytes(*length) as usize;
         if length > limit {
+            if self.substitute.is_some() {
+                let Some(head) = rest.get(..HEAD) else { return Ok((0, None)) };
+                if let Some(message) = self.substitute(head, length, limit) {
+                    (self.item, self.skipped) = (message, length);
+                    return Ok((4, Some(Item::Frame(&self.item))));
+                }
+            }
             let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
             return Err(TooLong { length, limit, start });
         }
@@ -127,6 +162,13 @@ impl Decoder {
                 let end = (at + 1..bytes.len()).find(is_end).unwrap_or(bytes.len());
                 return (end, Some(Item::Console(&bytes[at..end])));
             }
+            if self.skipped > 0 {
+                if next.is_none() && self.skipped > 1 {
+                    return (at, None); // It may begin a character.
+                }
+                self.skipped -= 1;
+                continue;
+            }
             self.halves.push(byte >> 2 & 15);
             if self.wanted(limit).is_none_or(|wanted| self.halves.len() - self.start < wanted) {
                 if next.is_none() {
@@ -156,6 +198,10 @@ impl Decoder {
             return Some(0);
         }
         let length = length.iter().fold(0, |length, half| length << 4 | usize::from(*half));
+        if length > limit && self.substitute.is_some() {
+            let is_message = self.halves.get(self.start + START..self.start + START + 2)? == TUPLE;
+            return Some(if is_message { AROUND + 2 * HEAD } else { 0 });
+        }
         Some(if (1..=limit).contains(&length) { 2 * length + 2 * AROUND } else { 0 })
     }
 
@@ -169,14 +215,21 @@ impl Decoder {
             let Some(halves) = self.halves.get(self.start..self.start + wanted) else { break };
             let bytes: Vec<u8> = halves.as_chunks().0.iter().map(|[first, second]| first << 4 | second).collect();
             let end = bytes.len().saturating_sub(4);
-            if wanted > 0 && crc32fast::hash(&bytes[4..end]).to_be_bytes() == bytes[end..] {
+            let length = bytes.first_chunk().map_or(0, |length| u32::from_be_bytes(*length) as usize);
+            let substitute = if length > limit { self.substitute(&bytes[4..], length, limit) } else { None };
+            if substitute.is_some() || wanted > 0 && crc32fast::hash(&bytes[4..end]).to_be_bytes() == bytes[end..] {
                 self.is_unsettled = true;
                 if !self.item.is_empty() {
                     return Found::Text;
                 }
-                self.start += wanted;
+                let whole = 2 * length + 2 * AROUND;
+                let arrived = whole.min(self.halves.len() - self.start);
+                self.start += arrived;
                 self.forget();
-                self.translate(&bytes[4..end]);
+                match substitute {
+                    Some(message) => (self.item, self.skipped) = (message, whole - arrived),
+                    None => self.translate(&bytes[4..end]),
+                }
                 return Found::Message;
             }
             tries += usize::from(wanted > 0);
@@ -200,6 +253,11 @@ impl Decoder {
         }
     }
 
+    fn substitute(&self, head: &[u8], length: usize, limit: usize) -> Option<Vec<u8>> {
+        let mut message = Vec::new();
+        self.substitute?(head, length, limit, &mut message).ok().map(|()| message)
+    }
+
     /// The message for a term. What is none stays as it is: its reader refuses it.
     fn translate(&mut self, term: &[u8]) {
         self.item.clear();
@@ -220,13 +278,13 @@ mod tests {
     }
 
     /// The text and the terms of a stream that arrives in pieces of this size.
-    fn decoded(stream: &[u8], piece: usize) -> (Vec<u8>, Vec<Vec<u8>>) {
-        let mut decoder = Decoder::new(Framing::Characters, copy);
+    fn decoded(framing: Framing, stream: &[u8], piece: usize) -> (Vec<u8>, Vec<Vec<u8>>) {
+        let mut decoder = Decoder::new(framing, copy).substituting(|_, _, _, out| copy(b"large", out));
         let (mut text, mut terms, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
         for piece in stream.chunks(piece) {
             waiting.extend_from_slice(piece);
             loop {
-                let (used, item) = decoder.next(&waiting, 1 << 20).unwrap();
+                let (used, item) = decoder.next(&waiting, 8192).unwrap();
                 let is_end = item.is_none();
                 match item {
                     Some(Item::Console(bytes)) => text.extend_from_slice(bytes),
@@ -240,6 +298,20 @@ mod tests {
             }
         }
         (text, terms)
+    }
+
+    #[test]
+    fn a_term_beyond_the_limit_is_replaced() {
+        let (small, large) = (&b"\x83a\x05"[..], [&[tag::VERSION, tag::SMALL_TUPLE][..], &[7; 9000]].concat());
+        for framing in [Framing::Length, Framing::Characters] {
+            let mut stream = Vec::new();
+            [small, &large, &large, small].iter().for_each(|term| framing.append(term, &mut stream));
+            for piece in [1, 2, 7, 4096, stream.len()] {
+                let (text, terms) = decoded(framing, &stream, piece);
+                assert_eq!(terms, [small, b"large", b"large", small], "{framing:?} in pieces of {piece}");
+                assert!(text.is_empty());
+            }
+        }
     }
 
     #[test]
@@ -264,7 +336,7 @@ mod tests {
             }
             stream.push(b'\n');
             for piece in [1, 2, 7, 4096, stream.len()] {
-                let (shown, found) = decoded(&stream, piece);
+                let (shown, found) = decoded(Framing::Characters, &stream, piece);
                 assert_eq!(found, terms, "behind {text:x?} in pieces of {piece}");
                 assert_eq!(shown, [&text.repeat(3)[..], b"\n"].concat(), "{text:x?} in pieces of {piece}");
             }

@@ -1,0 +1,63 @@
+//! The flags of `erl`, from its command line, its variables and its argument files.
+
+/// The variable whose flags precede the command line, and those whose flags follow it.
+pub(crate) const VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
+
+/// How deep argument files may include each other.
+const DEPTH: usize = 16;
+
+/// A flag with its `-` or `+`, and the words up to the next one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Flag {
+    pub(crate) name: String,
+    pub(crate) values: Vec<String>,
+}
+
+pub(crate) fn is_flag(word: &str) -> bool {
+    word.starts_with(['-', '+'])
+}
+
+pub(crate) fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
+    let mut flags: Vec<Flag> = Vec::new();
+    for word in words {
+        match flags.last_mut() {
+            Some(last) if !is_flag(&word) || last.name == "-extra" => last.values.push(word),
+            _ => flags.push(Flag { name: word, values: Vec::new() }),
+        }
+    }
+    flags
+}
+
+/// Reads the text of a variable or an argument file. The error names its `source`.
+pub(crate) fn parse(text: &str, source: &str) -> Result<Vec<Flag>, String> {
+    shlex::split(text).map(group).ok_or_else(|| format!("`{source}` ends within quotes"))
+}
+
+/// Replaces each `-args_file` by the flags in its file.
+pub(crate) fn expand(flags: Vec<Flag>) -> Result<Vec<Flag>, String> {
+    expand_within(flags, DEPTH)
+}
+
+fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
+    let mut all = Vec::new();
+    for flag in flags {
+        let Some(path) = flag.values.first().filter(|_| flag.name == "-args_file") else {
+            all.push(flag);
+            continue;
+        };
+        let depth = depth.checked_sub(1).ok_or_else(|| format!("`-args_file {path}` includes itself"))?;
+        let text = std::fs::read(path).map_err(|error| format!("cannot read `-args_file {path}`: {error}"))?;
+        all.extend(expand_within(parse(&String::from_utf8_lossy(&text), path)?, depth)?);
+    }
+    Ok(all)
+}
+
+/// The text of an argument file.
+pub(crate) fn write(flags: &[Flag]) -> String {
+    let escaped =
+        |char: char| (char.is_ascii_whitespace() || "\\\"'#".contains(char)).then_some('\\').into_iter().chain([char]);
+    let word = |word: &String| if word.is_empty() { "''".to_owned() } else { word.chars().flat_map(escaped).collect() };
+    let line =
+        |flag: &Flag| [&flag.name].into_iter().chain(&flag.values).map(word).collect::<Vec<_>>().join(" ") + "\n";
+    flags.iter().map(line).collect()
+}
