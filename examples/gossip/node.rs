@@ -1,6 +1,6 @@
 //! A member of the cluster, which runs inside each peer. `chitchat` neither knows nor needs this crate.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ static MEMBER: OnceLock<ChitchatHandle> = OnceLock::new();
 /// Starts to gossip with the members at `seeds`. Returns the address of this member.
 #[remote]
 pub(crate) async fn join(seeds: Vec<SocketAddr>) -> Result<SocketAddr, String> {
-    join_at(own_address(), seeds).await
+    let port = peer::free_port().map_err(|error| error.to_string())?;
+    join_at(peer::node::addr(port), seeds).await
 }
 
 /// Does the same at this address.
@@ -66,10 +67,4 @@ async fn wait_until(wanted: impl Fn(&[String]) -> bool) -> Vec<String> {
         }
         watcher.changed().await.expect("chitchat runs as long as this process");
     }
-}
-
-/// Returns an address that no other process of this machine has: all of 127.0.0.0/8 is loopback, so it has our pid.
-fn own_address() -> SocketAddr {
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    SocketAddr::from((Ipv4Addr::new(127, 64 | high, middle, low), 7280))
 }

@@ -13,7 +13,9 @@ mod placement;
 mod program;
 
 #[cfg(feature = "hosts")]
-pub(crate) use host::{EXECUTABLE, Executable, NEEDS, NOT_REMOVED, connector};
+pub(crate) use host::{
+    Executable, NEEDS, NOT_REMOVED, become_shell_if_asked, connector, sets_directory, sets_variable,
+};
 pub(crate) use placement::{PLACEMENT, is_placed, place};
 #[cfg(feature = "test")]
 pub(crate) use placement::{fault, machines};
@@ -32,6 +34,9 @@ pub(crate) const MAIN: &str = "--peer-node=1:main";
 
 /// The name of that argument, as programs that do not know it print it.
 pub(crate) const FLAG: &str = "peer-node";
+
+/// The name of the folder with the programs that were built from other releases.
+pub(crate) const RELEASES: &str = "peer-releases";
 
 /// The process to spawn for `options`. Fails if `post_process_args` returned invalid arguments.
 pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
@@ -67,7 +72,7 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         _ => Output::Inherited,
     };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, undo: Vec::new() })
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output })
 }
 
 /// The process to spawn for a command beside the peer of `options`, with the peer's environment and directory.
@@ -79,7 +84,6 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
         env: options.env.clone(),
         current_dir: options.current_dir.clone(),
         output: Output::Console,
-        undo: Vec::new(),
     }
 }
 

@@ -23,6 +23,7 @@ mod eventually;
 mod failure;
 mod files;
 mod io_thread;
+mod ip;
 mod leak;
 mod mailbox;
 mod mutex;

@@ -10,6 +10,7 @@
 //! ```
 
 use std::ffi::OsString;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use serde::Serialize;
@@ -141,6 +142,26 @@ pub fn is_node() -> bool {
 /// ```
 pub fn name() -> String {
     name::own()
+}
+
+/// The IP address at which the test and other nodes reach this process: the one that [`Peer::ip`](crate::Peer::ip)
+/// returns in its origin. It is the variable `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1.
+///
+/// ```
+/// assert!(peer::node::ip().is_loopback());
+/// ```
+pub fn ip() -> IpAddr {
+    crate::ip::own()
+}
+
+/// The address of a port of this process, at its [`ip`].
+///
+/// ```
+/// let listener = std::net::TcpListener::bind(peer::node::addr(0))?;
+/// # std::io::Result::Ok(())
+/// ```
+pub fn addr(port: u16) -> SocketAddr {
+    SocketAddr::new(ip(), port)
 }
 
 /// The arguments of this node: exactly those of the option `args`. Empty in a process that is not a node.

@@ -2,6 +2,7 @@
 //!
 //! It knows nodes only by the protocol, and scopes only as the [`Owner`](crate::owner::Owner) of a peer.
 
+mod address;
 mod backtraces;
 mod barrier;
 mod boot;

@@ -15,6 +15,7 @@ mod handle;
 mod keeper;
 mod keeper_socket;
 mod memory;
+mod replace;
 mod request;
 
 pub(crate) use handle::{Process, ProcessKeeper};
@@ -22,6 +23,7 @@ use keeper::Keeper;
 #[cfg(feature = "harness")]
 pub(crate) use keeper::runner;
 pub(crate) use keeper::{end_keeper, interrupted, run_by};
+pub(crate) use replace::replace;
 pub(crate) use request::{OWN, Output, SpawnRequest};
 
 /// A new process, and this side's ends of its pipes.

@@ -41,9 +41,7 @@ pub(crate) use own_stack::{copy_own_stack, copy_stack, thread_id};
 #[cfg(feature = "stacks")]
 pub(crate) use ptrace::{Registers, TracedThread};
 pub(crate) use signals::{SignalFd, block_signals, close_from, handles, next_ended};
-#[cfg(feature = "erlang")]
-pub(crate) use start::set_variable;
-pub(crate) use start::{Constructor, Start, before_main, remove_variable};
+pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};
 #[cfg(feature = "stacks")]
 pub(crate) use tcp_info::tcp_silence;
 pub(crate) use waker::poll_observed;

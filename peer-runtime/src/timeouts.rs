@@ -151,6 +151,12 @@ pub(crate) const PLAN_OF_MAIN: Duration = Duration::from_millis(500);
 /// From the start of a launcher such as `ssh` until a node can be started on its host. It may copy the executable, pull an
 /// image or wait in a queue. Less than the default time limit of a test, so that the report has the words of the launcher.
 pub(crate) const HOST: Duration = Duration::from_secs(50);
+/// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
+pub(crate) const SSH_CONNECT: Duration = Duration::from_secs(5);
+/// The first and the longest mean pause before `ssh` connects again.
+pub(crate) const SSH_RETRY: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3);
+/// How often a relay marks its executable as used. `launch/host/start.sh` keeps a build ten times as long.
+pub(crate) const BUILD_TOUCHED: Duration = Duration::from_secs(60);
 /// How old the directory of a relay is before another one may remove it, if its relay no longer runs. Somebody may still
 /// look for the cause of a failure there.
 pub(crate) const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);

@@ -26,12 +26,27 @@ impl Image {
     }
 
     pub(crate) fn empty_in(engine: &'static str) -> peer::Result<Self> {
+        // The end of an archive: two empty blocks.
+        Self::import(engine, &[0; 1024], &[])
+    }
+
+    /// Makes a Docker image with `/busybox`, the files that `script` creates, and these instructions of a Dockerfile.
+    pub(crate) fn busybox(script: &str, instructions: &[&str]) -> peer::Result<Self> {
+        drop(Self::empty()?);
+        let root = Folder::new();
+        std::fs::copy(installed("busybox", "busybox-static"), root.path("busybox"))?;
+        let packed = command("sh").args(["-ec", &format!("{script}\ntar c .")]).current_dir(root.path("")).output()?;
+        assert!(packed.status.success(), "{script}");
+        Self::import("docker", &packed.stdout, instructions)
+    }
+
+    fn import(engine: &'static str, archive: &[u8], instructions: &[&str]) -> peer::Result<Self> {
         let tag = peer::random_name("peer-empty").to_lowercase();
         let mut import = Command::new(engine);
-        import.args(["import", "-", &tag]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        import.arg("import").args(instructions.iter().map(|instruction| format!("--change={instruction}")));
+        import.args(["-", &tag]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut import = import.spawn()?;
-        // The end of an archive: two empty blocks.
-        std::io::Write::write_all(&mut import.stdin.take().unwrap(), &[0; 1024])?;
+        std::io::Write::write_all(&mut import.stdin.take().unwrap(), archive)?;
         let imported = import.wait_with_output()?;
         if !imported.status.success() {
             let why = format!("{engine} does not work: {}", String::from_utf8_lossy(&imported.stderr).trim());
@@ -46,7 +61,7 @@ impl Image {
         format!("{}:{}", self.engine, self.tag)
     }
 
-    fn host(&self) -> Host {
+    pub(crate) fn host(&self) -> Host {
         self.name().parse::<Host>().unwrap().args(["--network=none"])
     }
 }
@@ -69,7 +84,7 @@ pub(crate) fn docker(args: &[&str]) -> String {
 }
 
 /// An argument that labels containers, and a function that lists them.
-fn labelled() -> (String, impl Fn() -> String) {
+pub(crate) fn labelled() -> (String, impl Fn() -> String) {
     let label = format!("label={}", peer::random_name("case"));
     (format!("--{label}"), move || containers(&label))
 }

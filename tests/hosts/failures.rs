@@ -99,3 +99,22 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
     says(failed.await?.unwrap_err(), &["ended: exit status 7"]);
     Ok(())
 }
+
+#[peer_test]
+async fn a_missing_client_has_its_hint() -> peer::Result {
+    let folder = priv_dir()?;
+    for program in ["sh", "timeout", "date", "grep"] {
+        std::os::unix::fs::symlink(crate::installed::installed(program, "coreutils"), folder.join(program))?;
+    }
+    for (host, client) in [("ssh:db", "ssh"), ("docker:db", "docker"), ("srun", "srun"), ("kubectl:db.yaml", "kubectl")]
+    {
+        fails(host, &[], &[&format!("install `{client}` on this machine")], |command| command.env("PATH", &folder));
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn the_wait_for_a_host_can_be_set() {
+    let silent = Host::command(("sh", ["-c", "exec sleep 1000"])).timeout(Duration::from_secs(1));
+    says(ct_peer!({ on: silent }).await.unwrap_err(), &["within 1s", "`Host::timeout`"]);
+}

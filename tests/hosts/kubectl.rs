@@ -101,6 +101,9 @@ mod in_kubernetes {
         fails(&cluster.template("", "image: 'localhost:1/none-such'")?, &[], &[FAILED, "check the image"]);
         let ends = cluster.template("", &format!("{BUSYBOX}, command: ['true']"))?;
         fails(&ends, &[], &[FAILED, "a command that keeps it running"]);
+        let with_sidecar =
+            cluster.template("", &format!("{BUSYBOX}, command: ['true']}}, {{name: sidecar, {BUSYBOX}"))?;
+        fails(&with_sidecar, &[], &[FAILED, "a command that keeps it running"]);
         Ok(())
     }
 
@@ -111,12 +114,21 @@ mod in_kubernetes {
         kills::nothing_remains(&template, &[], |command| cluster.configure(command), pods).await
     }
 
+    #[peer_test(weight = 4, timetrap = "2m")]
+    async fn a_start_waits_while_the_registry_is_busy(cluster: &Cluster) -> peer::Result {
+        // The registry of the cluster refuses each request.
+        let template = cluster.template("", "image: 'localhost:5000/busy'")?;
+        let says = [INFRASTRUCTURE, "within 5s", "Too Many Requests", "pull it before the tests"];
+        fails(&template, &[], &says, |command| cluster.configure(command).env("PEER_HOST_TIMEOUT", "5s"));
+        Ok(())
+    }
+
     #[peer_test(weight = 4)]
     async fn a_failed_deletion_is_reported(cluster: &Cluster) -> peer::Result {
         let path = wrap_in(&cluster.path(), "kubectl", r#"test $1 != delete || set -- "$@" --context=expired"#)?;
-        let template = cluster.template("labels: {case: stays}", BUSYBOX)?;
+        let template = cluster.template("labels: {peer: stays}", BUSYBOX)?;
         let ran = run(drive("failures::driven", &template, &[]).env("PATH", path));
-        says(cluster.kubectl(&["delete", "pods", "--selector=case=stays", "--now", "--wait=false"]), &["deleted"]);
+        says(cluster.kubectl(&["delete", "pods", "--selector=peer=stays", "--now", "--wait=false"]), &["deleted"]);
         ran.passed().says(&["cannot remove pod peer-", "expired", "run `kubectl delete pod --namespace=default peer-"]);
         Ok(())
     }

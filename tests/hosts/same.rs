@@ -21,12 +21,12 @@ fn arguments() -> Vec<OsString> {
 }
 
 #[remote]
-fn variable(name: String) -> Option<String> {
+pub(crate) fn variable(name: String) -> Option<String> {
     std::env::var(name).ok()
 }
 
 #[remote]
-fn directory() -> (PathBuf, PathBuf) {
+pub(crate) fn directory() -> (PathBuf, PathBuf) {
     (std::env::current_dir().unwrap(), priv_dir().unwrap().canonicalize().unwrap())
 }
 

@@ -132,6 +132,36 @@ mod in_slurm {
     }
 
     #[peer_test]
+    async fn a_job_with_a_name_of_the_user_ends_with_its_origin(slurm: &Slurm) -> peer::Result {
+        let args = ["--comment=named", "--job-name=mine"];
+        let env = [("SLURM_LABELIO", "1"), ("SLURM_STDINMODE", "none")];
+        let origin =
+            Origin::spawn("srun", &args, |it| it.env("SLURM_CONF", slurm.configuration()).envs(env))?.started();
+        assert_eq!(slurm.jobs("named").trim(), "mine");
+        origin.kill();
+        kills::becomes_empty(|| slurm.jobs("named")).await
+    }
+
+    #[peer_test]
+    async fn the_wait_in_the_queue_can_be_set(slurm: &Slurm) -> peer::Result {
+        let args = ["--comment=queued", "--job-name=mine", "--begin=now+1hour", "--exclusive"];
+        let mut command = drive("failures::driven", "srun", &args);
+        command.env("SLURM_CONF", slurm.configuration());
+        let words = [crate::failures::INFRASTRUCTURE, "within 2s", "queued and waiting", "PEER_HOST_TIMEOUT"];
+        run(command.env("PEER_HOST_TIMEOUT", "2 S")).failed().says(&words);
+        run(command.env("PEER_HOST_TIMEOUT", "soon")).failed().says(&["PEER_HOST_TIMEOUT is `soon`"]);
+        kills::becomes_empty(|| slurm.jobs("queued")).await
+    }
+
+    #[peer_test]
+    async fn arguments_that_cannot_apply_are_refused(slurm: &Slurm) {
+        for (args, name) in [(["-n4", "-N1"], "-n"), (["--nodes", "2"], "--nodes"), (["-n1", "--label"], "--label")] {
+            let ran = run(drive("failures::driven", "srun", &args).env("SLURM_CONF", slurm.configuration()));
+            ran.failed().says(&[&format!("remove `{name}`")]);
+        }
+    }
+
+    #[peer_test]
     async fn nodes_share_an_allocation(slurm: &Slurm) -> peer::Result {
         let mut command = command("salloc");
         command.args(["--nodes=2", "--quiet"]).arg(std::env::current_exe()?);

@@ -25,6 +25,8 @@ const USERS: [(&str, &str); 2] = [("hu", "/bin/bash"), ("hd", "/bin/dash")];
 pub(crate) struct Sshd {
     server: Child,
     folder: PathBuf,
+    pub(crate) address: String,
+    pub(crate) port: u16,
     /// The end here of the cable to its network namespace, if it has one.
     cable: Option<String>,
 }
@@ -43,17 +45,36 @@ impl Sshd {
     /// Starts the server in a network of its own, at the other end of a cable.
     pub(crate) fn start_behind_a_cable() -> peer::Result<Self> {
         installed("ip", "iproute2");
-        let (net, cable) = (rand::random::<u8>(), format!("peer{:08x}", rand::random::<u32>()));
-        let sshd = Self::start_at(&format!("10.213.{net}.2"), Some(cable.clone()))?;
+        // No other test has this port, and so none has this network.
+        let [high, low] = peer::free_port()?.to_be_bytes();
+        let (net, first) = (format!("10.{}.{high}", 216 + low / 64), low % 64 * 4);
+        let (here, there) = (format!("{net}.{}", first + 1), format!("{net}.{}", first + 2));
+        let cable = format!("peer{:08x}", rand::random::<u32>());
+        let sshd = Self::start_at(&there, Some(cable.clone()))?;
         let (of, inside) = (sshd.server.id(), format!("nsenter --net --target {}", sshd.server.id()));
         sh(&format!(
             "ip link add {cable} type veth peer name eth0 netns {of}
-            ip address add 10.213.{net}.1/30 dev {cable}
+            ip address add {here}/30 dev {cable}
             ip link set {cable} up
-            {inside} ip address add 10.213.{net}.2/30 dev eth0
+            {inside} ip address add {there}/30 dev eth0
             {inside} ip link set eth0 up"
         ));
         Ok(sshd)
+    }
+
+    /// Connects the networks of two servers by a cable of their own: this machine may not forward packets.
+    pub(crate) fn connect_to(&self, other: &Self) {
+        let (one, two) = (self.server.id(), other.server.id());
+        sh(&format!("nsenter --net --target {one} ip link add eth1 type veth peer name eth1 netns {two}"));
+        for (pid, from, to) in [(one, &self.address, &other.address), (two, &other.address, &self.address)] {
+            let ip = format!("nsenter --net --target {pid} ip");
+            sh(&format!("{ip} link set eth1 up; {ip} route add {to} dev eth1 src {from}"));
+        }
+    }
+
+    /// The lines of an ssh configuration that reach this server as `name`.
+    pub(crate) fn entry(&self, name: &str) -> String {
+        format!("Host {name}\nUser hu\n{}", fs::read_to_string(self.folder.join("ssh_config")).unwrap())
     }
 
     /// Cuts the cable. Neither side learns of it.
@@ -113,7 +134,7 @@ impl Sshd {
         command.args(["sh", "-c", IN_NAMESPACE]).arg(&folder).arg(program).arg(interface);
         let mut server = command.stderr(Stdio::piped()).spawn()?;
         let mut words = BufReader::new(server.stderr.take().unwrap()).lines();
-        let sshd = Self { server, folder, cable };
+        let sshd = Self { server, folder, address: address.to_owned(), port, cable };
         let listens = words.by_ref().map_while(Result::ok).any(|line| line.contains("Server listening on"));
         assert!(listens, "sshd has ended");
         // It would end with a closed standard error.
@@ -144,7 +165,7 @@ impl Sshd {
             other.folder.display(),
             real.display()
         );
-        fs::create_dir(&folder).unwrap();
+        fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join("ssh"), script).unwrap();
         fs::set_permissions(folder.join("ssh"), Permissions::from_mode(0o755)).unwrap();
         let path = std::env::var("PATH").unwrap();

@@ -79,3 +79,32 @@ async fn a_user_without_a_home_has_a_temporary_cache() -> peer::Result {
     assert!(peer.call(folder, ()).await?.starts_with(priv_dir()?.canonicalize()?.join("peer-cache-0")));
     Ok(())
 }
+
+#[peer_test]
+async fn a_server_runs_with_a_noexec_tmp_and_a_read_only_one_has_its_hint() -> peer::Result {
+    let with = |option| host(&format!("mkdir -p tmp; mount -t tmpfs -o {option} tmpfs tmp; TMPDIR=$0/tmp exec \"$@\""));
+    says(ct_peer!({ on: with("ro")? }).await.unwrap_err(), &["Read-only file system", "set TMPDIR there"]);
+    same::runs_a_server(with("noexec")?).await
+}
+
+#[peer_test]
+async fn the_cache_evicts_by_age_and_size_and_keeps_builds_in_use() -> peer::Result {
+    // The age in minutes, the size, and whether the build stays.
+    let by_age = [vec![(60, 1 << 20, true); 12], vec![(8 * 24 * 60, 1, false)]].concat();
+    let by_size = vec![(1, 3 << 30, true), (5, 1, true), (60, 1, false)];
+    for (case, builds) in [("age", by_age), ("size", by_size)] {
+        let cache = priv_dir()?.join(case).join("peer");
+        let folder = |number: usize| cache.join(format!("{number:032x}"));
+        for (number, (minutes, size, _)) in builds.iter().enumerate() {
+            fs::create_dir_all(folder(number))?;
+            fs::File::create(folder(number).join("node"))?.set_len(*size)?;
+            let used = std::time::SystemTime::now() - Duration::from_secs(minutes * 60);
+            fs::File::open(folder(number))?.set_modified(used)?;
+        }
+        ct_peer!({ on: host(&format!("XDG_CACHE_HOME=$0/{case} exec \"$@\""))? }).await?;
+        for (number, build) in builds.iter().enumerate() {
+            assert_eq!(folder(number).exists(), build.2, "{build:?}");
+        }
+    }
+    Ok(())
+}

@@ -19,6 +19,7 @@ const LEAVES: &[&str] = &[
     "eventually",
     "failure",
     "files",
+    "ip",
     "leak",
     "mailbox",
     "mutex",

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -36,16 +36,15 @@ impl std::fmt::Debug for Member {
 }
 
 impl Member {
-    /// Starts member `id` of a cluster whose members listen on `ports` of this machine, in the order of their ids.
-    pub async fn start(id: u64, ports: &[u16]) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+    /// Starts member `id` of a cluster whose members listen at `addresses`, in the order of their ids.
+    pub async fn start(id: u64, addresses: &[SocketAddr]) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let config = Config {
             heartbeat_interval: 100,
             election_timeout_min: 500,
             election_timeout_max: 1000,
             ..Config::default()
         };
-        let addresses: Vec<SocketAddr> = ports.iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into()).collect();
-        let own = *addresses.get(usize::try_from(id)?).ok_or("the list of ports is too short")?;
+        let own = *addresses.get(usize::try_from(id)?).ok_or("the list of addresses is too short")?;
         let listener = TcpListener::bind(own).await?;
         let store = MemStore::new_async().await;
         let (log, state_machine) = Adaptor::new(Arc::clone(&store));

@@ -2,6 +2,7 @@
 //!
 //! `cargo test -p raft-example`
 
+use std::net::SocketAddr;
 use std::sync::OnceLock;
 
 use peer::prelude::*;
@@ -17,8 +18,8 @@ fn member() -> &'static Member {
 }
 
 #[remote]
-async fn join(id: u64, ports: Vec<u16>) -> peer::Result {
-    let member = Member::start(id, &ports).await?;
+async fn join(id: u64, addresses: Vec<SocketAddr>) -> peer::Result {
+    let member = Member::start(id, &addresses).await?;
     MEMBER.set(member).expect("a node joins once");
     Ok(())
 }
@@ -47,9 +48,9 @@ async fn read(key: String) -> Option<String> {
 
 /// Makes a cluster of the nodes of a test, and returns its leader.
 async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
-    let ports = nodes.iter().map(|_| peer::free_port()).collect::<Result<Vec<u16>, _>>()?;
+    let addresses = nodes.iter().map(|node| Ok(node.addr(free_port()?))).collect::<peer::Result<Vec<_>>>()?;
     for (id, node) in (0..).zip(nodes.iter()) {
-        node.call(join, (id, ports.clone())).await?;
+        node.call(join, (id, addresses.clone())).await?;
     }
     nodes[0].call(initialize, (nodes.len() as u64,)).await?;
     wait_for_leader(nodes).await

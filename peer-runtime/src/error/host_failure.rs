@@ -44,6 +44,10 @@ pub(crate) enum HostFault {
 /// Texts that launchers print, what to do then, and whether the same start may work a moment later.
 type Known = (&'static [&'static str], &'static str, bool);
 
+/// What `ssh` prints if a server drops a new connection, as it does beyond `MaxStartups`.
+const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
+const REFUSED: &[&str] = &["Connection refused"];
+
 /// The first one with a text that was printed counts.
 const SAID: &[Known] = &[
     // The host's loader and shell.
@@ -53,6 +57,7 @@ const SAID: &[Known] = &[
         "set XDG_CACHE_HOME there to a directory in which this user may write and execute files",
         false,
     ),
+    (&["peer: cannot create `"], "set TMPDIR there to a directory in which this user may write", false),
     (
         &["Exec format error", "cannot execute binary file"],
         "use a host with the processor architecture of this machine",
@@ -72,33 +77,44 @@ const SAID: &[Known] = &[
         false,
     ),
     (&["Host key verification failed"], "connect once by hand, to accept the key of the host", false),
-    (&["Could not resolve hostname"], "check the name of the host", false),
-    (&["Connection refused"], "nothing listens there: does its server run, and is the port right?", true),
+    (&["administratively prohibited"], "the jump host must allow `AllowTcpForwarding`", false),
+    (&["Could not resolve hostname", "Name or service not known"], "check the name of the host", false),
+    (REFUSED, "nothing listens there: does its server run, and is the port right?", true),
     (
         &["Connection timed out", "No route to host"],
         "the host does not answer: does it run, and does a firewall let you through?",
         true,
     ),
-    (
-        &["Connection reset", "Connection closed"],
-        "the host may limit new connections (`MaxStartups`), or block this machine",
-        true,
-    ),
+    (DROPPED, "the host may limit new connections (`MaxStartups`), or block this machine", true),
     // docker and podman
     (&["permission denied while trying to connect"], "add your user to the group `docker`", false),
-    (&["Cannot connect to the Docker daemon"], "start the Docker daemon, or set DOCKER_HOST", true),
     (
-        &["Unable to find image", "initializing source", "did not resolve to an alias"],
-        "check the name of the image, and build or pull it first",
-        false,
+        &["Cannot connect to the Docker daemon", "failed to connect to the docker API"],
+        "start the Docker daemon, or set DOCKER_HOST",
+        true,
+    ),
+    (
+        &["QPS exceeded", "Too Many Requests", "toomanyrequests", "Service Unavailable", "Bad Gateway"],
+        "the image cannot be pulled now: pull it before the tests",
+        true,
     ),
     (
         &["bind source path does not exist"],
         "the Docker daemon cannot see the files of this machine: use a daemon that runs here",
         false,
     ),
+    (
+        &["Unable to find image", "initializing source", "did not resolve to an alias"],
+        "check the name of the image, and build or pull it first",
+        false,
+    ),
     // srun
     (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
+    (
+        &["Socket timed out", "nodes are busy", "resources: Resource temporarily", "Zero Bytes were transmitted"],
+        "Slurm is busy: run fewer tests at once (`--jobs`)",
+        true,
+    ),
     (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
     // kubectl
     (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
@@ -118,7 +134,24 @@ const SAID: &[Known] = &[
 
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
-        SAID.iter().find(|(texts, ..)| texts.iter().any(|text| self.said.contains(text)))
+        // What Docker printed before a complete pull explains nothing.
+        let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
+        // A launcher that still runs has met no final error.
+        let fits = |is_passing: bool| is_passing || !matches!(self.fault, HostFault::TimedOut(_));
+        SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
+    }
+
+    /// How often to connect again before this failure is reported.
+    pub(crate) fn retries(&self) -> u32 {
+        // A proxy command that is missing closes the connection, too.
+        if self.launcher != "ssh" || self.said.contains("not found") {
+            return 0;
+        }
+        match self.known() {
+            Some((DROPPED, ..)) => 12,
+            Some((REFUSED, ..)) => 3,
+            _ => 0,
+        }
     }
 
     /// Whether the same start may work a moment later.
@@ -149,6 +182,10 @@ impl HostFailure {
                     ),
                 })
             }
+            (HostFault::TimedOut(_), known) => {
+                let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
+                Some(known.map_or_else(|| longer.to_owned(), |(_, hint, _)| format!("{hint}; {longer}")))
+            }
             (_, Some((_, hint, _))) => Some((*hint).to_owned()),
             _ => None,
         }
@@ -173,5 +210,31 @@ impl fmt::Display for HostFailure {
         }
         let words = said.trim().lines().map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
         words.into_iter().try_for_each(|line| write!(f, "\n{launcher}: {line}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_error_decides() {
+        let pulling = "Unable to find image 'db:1' locally\n";
+        let pulled = format!("{pulling}Status: Downloaded newer image for db:1\n");
+        let ended = || HostFault::Ended(Reason::Exited(1));
+        let cases = [
+            (ended(), format!("{pulling}manifest unknown"), "check the name of the image", false),
+            (ended(), format!("{pulling}toomanyrequests"), "the image cannot be pulled now", true),
+            (ended(), format!("{pulled}bind source path does not exist"), "the Docker daemon cannot see", false),
+            (ended(), format!("{pulled}network lab not found"), "none", false),
+            (HostFault::TimedOut(Duration::ZERO), pulling.to_owned(), "to wait longer", true),
+            (ended(), "failed to connect to the docker API".to_owned(), "start the Docker daemon", true),
+            (ended(), "Unable to allocate resources: Socket timed out on send/recv".to_owned(), "Slurm is busy", true),
+        ];
+        for (fault, said, hint, is_infrastructure) in cases {
+            let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), fault, said };
+            assert!(failure.hint().as_deref().unwrap_or("none").starts_with(hint), "{failure:?}");
+            assert_eq!(failure.is_infrastructure(), is_infrastructure, "{failure:?}");
+        }
     }
 }

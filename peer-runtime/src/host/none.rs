@@ -14,6 +14,10 @@ use crate::process::{self, SpawnRequest, Spawned};
 pub(crate) enum HostConnection {}
 
 impl HostConnection {
+    pub(crate) fn host_name(&self) -> &str {
+        match *self {}
+    }
+
     pub(crate) fn directory_for(&self, _: &Path) -> PathBuf {
         match *self {}
     }

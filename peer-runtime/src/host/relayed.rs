@@ -5,6 +5,7 @@ mod directory;
 mod files;
 mod greeting;
 mod launcher;
+mod network;
 mod portable;
 mod programs;
 mod registry;

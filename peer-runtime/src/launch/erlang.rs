@@ -44,7 +44,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, undo: Vec::new() })
+    Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output })
 }
 
 /// The program such as `ssh` that starts the node on another machine.

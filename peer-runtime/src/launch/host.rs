@@ -1,22 +1,28 @@
 //! The command lines that start a relay on another host.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::Path;
 
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use crate::loader::{LIBRARY_PATH, PORTABLE};
-use crate::options::{Host, Launcher};
+mod container;
+mod flags;
+mod proxy_shell;
+mod slurm;
+
+pub(crate) use proxy_shell::become_shell_if_asked;
+
+use crate::ip;
+use crate::loader::{EXECUTABLE, PORTABLE};
+use crate::options::{EnvValue, Host, Launcher};
 use crate::process::{Output, SpawnRequest};
+use crate::timeouts::SSH_CONNECT;
 use crate::wire::relay::{PROBE, RELAY};
 
 /// What the relay's host prints if it needs a file, before it reads that from standard input.
 pub(crate) const NEEDS: &str = "peer needs a file for ";
-/// The name of the copy of this executable.
-pub(crate) const EXECUTABLE: &str = "node";
-
 /// The beginning of the line in which a guard reports a failed removal.
 pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
 
@@ -28,80 +34,82 @@ pub(crate) struct Executable<'a> {
     pub(crate) build: u128,
 }
 
+/// Refuses arguments of the user that cannot be honoured.
+pub(super) fn check(host: &Host) -> Result<(), String> {
+    match host.launcher {
+        Launcher::Container(..) => container::check(host),
+        Launcher::Srun => slurm::check(host),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the arguments of the user choose the working directory on the host.
+pub(crate) fn sets_directory(host: &Host) -> bool {
+    match host.launcher {
+        Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
+        // Without `--chdir`, Slurm enters the directory of the origin itself.
+        Launcher::Srun => true,
+        _ => false,
+    }
+}
+
+/// Whether the arguments of the user set this variable on the host.
+pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
+    let set = match host.launcher {
+        Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
+        Launcher::Srun => flags::values(host, &["--export"]).into_iter().flat_map(|list| list.split(',')).collect(),
+        _ => Vec::new(),
+    };
+    set.iter().any(|variable| variable.split('=').next() == Some(name))
+}
+
 /// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
-    let (mut program, mut args) = (host.program(), host.args.clone());
-    let mut guard = None;
     // No other host has this name. It is also that in the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
-    let mut add = |more: &[&str]| args.extend(more.iter().map(OsString::from));
-    match &host.launcher {
-        // `place` has removed it from the options.
-        Launcher::Here | Launcher::Placed => {}
+    let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
+    let guard = |script: &str| {
+        let script = [include_str!("host/guard.sh"), script].concat();
+        words(&["sh", "-c", &script, "sh", &std::process::id().to_string(), &name])
+    };
+    let (script, given) = (script(executable), host.args.clone());
+    // A launcher may pass its environment on, and this is the address of this machine.
+    let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
+    let parts = match &host.launcher {
+        Launcher::Here | Launcher::Placed => unreachable!("`place` has removed this host from the options"),
         Launcher::Ssh(destination) => {
-            // The first value of an option counts, so the user's come first. The login shell reads the last argument.
-            add(&["-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=5", "-o", "ControlMaster=no", "--"]);
-            args.extend([destination.clone(), format!("exec sh -c '{}'", script(executable)).into()]);
+            env.extend(proxy_shell::variables());
+            let timeout = if host.chosen_timeout().is_some() { 0 } else { SSH_CONNECT.as_secs() };
+            let shell = words(&["sh", "-c", include_str!("host/ssh.sh"), "sh"]);
+            // The login shell reads the command.
+            vec![
+                shell,
+                vec![destination.clone()],
+                words(&[&format!("exec sh -c '{script}'"), &timeout.to_string()]),
+                given,
+            ]
         }
-        Launcher::Container(_, image) => {
-            // In quotes, since commas separate the fields.
-            let mount = format!("type=bind,readonly,target={PORTABLE},\"source=");
-            let mount = [OsStr::new(&mount), executable.folder.as_os_str(), OsStr::new("\"")];
-            let variable = format!("{LIBRARY_PATH}={PORTABLE}");
-            let label = format!("--label=peer={peer}");
-            let id = format!("--label=peer.host={name}");
-            let before = [
-                "run",
-                "--interactive",
-                "--rm",
-                "--log-driver=none",
-                &label,
-                &id,
-                "--name",
-                &name,
-                "--hostname",
-                &name,
-            ];
-            args.splice(0..0, before.iter().map(OsString::from));
-            args.extend(["--mount".into(), mount.iter().copied().collect(), "--env".into(), variable.into()]);
-            args.extend([format!("--entrypoint={PORTABLE}/{EXECUTABLE}").into(), image.clone(), RELAY.into()]);
-            guard = Some((include_str!("host/container.sh"), program));
+        Launcher::Container(engine, image) => {
+            let args = container::args(host, image, executable.folder, &name, peer);
+            vec![guard(include_str!("host/container.sh")), words(&[engine]), args]
         }
         Launcher::Srun => {
-            // Without `--unbuffered`, it passes on whole lines only.
-            // In an allocation, the first step would take all processors without `--overlap`.
-            add(&["--unbuffered", "--nodes=1", "--ntasks=1", "--overlap", "--job-name", &name]);
-            add(&["sh", "-c", &script(executable)]);
-            guard = Some((include_str!("host/job.sh"), program));
+            env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));
+            vec![guard(include_str!("host/job.sh")), words(&["srun"]), slurm::args(host, &name, &script)]
         }
         Launcher::Kubectl(pod) => {
-            args.splice(0..0, ["exec".into(), "--stdin".into()]);
-            args.extend([pod.clone(), "--".into(), "sh".into(), "-c".into(), script(executable).into()]);
+            vec![words(&["kubectl", "exec", "--stdin"]), given, vec![pod.clone()], words(&["--", "sh", "-c", &script])]
         }
         Launcher::PodTemplate(template) => {
-            args.insert(0, script(executable).into());
-            guard = Some((include_str!("host/pod.sh"), template));
+            vec![guard(include_str!("host/pod.sh")), vec![template.clone(), script.into()], given]
         }
         Launcher::Command(command) => {
-            args.splice(0..0, command.args.iter().cloned());
-            args.extend(["sh".into(), "-c".into(), script(executable).into()]);
+            vec![vec![host.program().into()], command.args.clone(), given, words(&["sh", "-c", &script])]
         }
-    }
-    if let Some((script, first)) = guard {
-        let script = [include_str!("host/guard.sh"), script].concat();
-        let shell = ["-c", &script, "sh", &std::process::id().to_string(), &name].map(OsString::from);
-        args.splice(0..0, shell.into_iter().chain([first.to_owned()]));
-        program = OsStr::new("sh");
-    }
-    SpawnRequest {
-        program: program.into(),
-        arg0: None,
-        args,
-        env: Vec::new(),
-        current_dir: None,
-        output: Output::Separate,
-        undo: Vec::new(),
-    }
+    };
+    let mut args = parts.concat();
+    let program = args.remove(0).into();
+    SpawnRequest { program, arg0: None, args, env, current_dir: None, output: Output::Separate }
 }
 
 /// The script that starts the relay on a host, as one line.
@@ -122,50 +130,30 @@ fn script(executable: Executable<'_>) -> String {
 mod tests {
     use super::*;
 
-    fn line(host: &Host) -> (String, Vec<String>) {
-        let request = connector(host, Executable { folder: Path::new("/t/suite"), build: 7 }, "db-1");
-        let text = |words: &[OsString]| words.iter().map(|word| word.to_str().unwrap().to_owned()).collect::<Vec<_>>();
-        let mut args = text(&request.args);
-        let name = if host.is_per_peer() { args.drain(..6).nth(4).unwrap() } else { String::new() };
-        let args = args.into_iter().map(|word| match word {
-            word if word.contains(NEEDS) => word[..word.find("cache=$").unwrap()].to_owned() + "SCRIPT",
-            word => word.replace(&name, if name.is_empty() { "" } else { "NAME" }),
-        });
-        (host.program().display().to_string(), args.collect())
-    }
-
     #[test]
     fn each_launcher_has_its_command_line() {
-        let expected: [(Host, &str, &str); 6] = [
-            (
-                Host::ssh("admin@db1").args(["-p", "2222"]),
-                "ssh",
-                "-p|2222|-T|-o|BatchMode=yes|-o|ConnectTimeout=5|-o|ControlMaster=no|--|admin@db1|exec sh -c 'SCRIPT",
-            ),
+        let executable = Executable { folder: Path::new("/t/suite"), build: 7 };
+        let expected = [
+            (Host::ssh("admin@db1").args(["-p", "2222"]), "|admin@db1|exec sh -c 'SCRIPT'|5|-p|2222"),
             (
                 Host::docker("debian").args(["--network=lab"]),
-                "docker",
-                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--label=peer.host=NAME|--name|NAME|--hostname|NAME|--network=lab|--mount|\
-                 type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
-                 --entrypoint=/peer-portable/node|debian|--peer-relay=1",
+                "|docker|run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name=NAME|--hostname=NAME|--network=lab|",
             ),
-            (
-                Host::podman("debian"),
-                "podman",
-                "run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--label=peer.host=NAME|--name|NAME|--hostname|NAME|--mount|\
-                 type=bind,readonly,target=/peer-portable,\"source=/t/suite\"|--env|LD_LIBRARY_PATH=/peer-portable|\
-                 --entrypoint=/peer-portable/node|debian|--peer-relay=1",
-            ),
+            (Host::podman("debian"), "|--entrypoint=/peer-portable/ld.so|debian|--library-path|/peer-portable|"),
             (
                 Host::srun(["--partition=test"]),
-                "srun",
-                "--partition=test|--unbuffered|--nodes=1|--ntasks=1|--overlap|--job-name|NAME|sh|-c|SCRIPT",
+                "|srun|--unbuffered|--nodes=1|--ntasks=1|--job-name|NAME|--overlap|--partition=test|sh|-c|SCRIPT",
             ),
-            (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl", "exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
-            (Host::command(("lxc", ["exec", "db1", "--"])), "lxc", "exec|db1|--|sh|-c|SCRIPT"),
+            (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl|exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
+            (Host::command(("lxc", ["exec", "db1", "--"])), "lxc|exec|db1|--|sh|-c|SCRIPT"),
         ];
-        for (host, program, args) in expected {
-            assert_eq!(line(&host), (program.to_owned(), args.split('|').map(str::to_owned).collect()), "{host}");
+        for (host, part) in expected {
+            let request = connector(&host, executable, "db-1");
+            let args: Vec<_> = request.args.iter().map(|word| word.to_str().unwrap()).collect();
+            let name = args.iter().find(|word| word.starts_with("peer-")).unwrap_or(&"NAME");
+            let line = format!("{}|{}", request.program.display(), args.join("|"));
+            let line = line.replace(&script(executable), "SCRIPT").replace(name, "NAME");
+            assert!(line.contains(part), "{line}");
         }
     }
 

@@ -8,15 +8,22 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
 use crate::error::Error;
+use crate::ip;
 use crate::options::{Host, Launcher, StartOptions, hosts};
 use crate::setting;
+use crate::sys;
 
 /// The variable with the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
 
-static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| match setting::text(PLACEMENT) {
-    Some(list) if !setting::is_off(&list) => hosts(&list).map(spread).map_err(|error| error.to_string()),
-    _ => Ok(Vec::new()),
+/// The variable with arguments for the launchers of those hosts, quoted as in a shell.
+const ARGS: &str = "PEER_PLACEMENT_ARGS";
+
+static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
+    let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else { return Ok(Vec::new()) };
+    let hosts = hosts(&list).map(spread).map_err(|error| error.to_string())?;
+    let args = setting::variable(ARGS, |text| shlex::split(text).ok_or_else(|| "words with closed quotes".to_owned()))?;
+    Ok(hosts.into_iter().map(|host| host.args(args.iter().flatten())).collect())
 });
 
 /// Replaces `srun` with one host for each machine of the allocation. Slurm would run most job steps on the first one.
@@ -71,8 +78,21 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     if moves && !hosts.is_empty() {
         // Under nextest, each test is a process. They must not all begin with the same host.
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
-        options.on = Some(hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()].clone());
+        let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
+        options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
+        let is_here = |host: &Host| host.launcher == Launcher::Here;
+        if is_here(host) && !hosts.iter().all(is_here) && ip::chosen().is_none() {
+            // The nodes on the other hosts cannot reach loopback.
+            options.env.insert(0, (ip::VARIABLE.into(), ip::outward(&sys::addresses()).to_string().into()));
+        }
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
+    ip::of_peer(options).map_err(Error::bad_option)?;
+    ip::of_variable().map_err(Error::bad_option)?;
+    #[cfg(feature = "hosts")]
+    if let Some(host) = &options.on {
+        Host::timeout_of_variable().map_err(Error::bad_option)?;
+        super::host::check(host).map_err(|fault| Error::option("on", host, fault))?;
+    }
     Ok(())
 }

@@ -4,8 +4,13 @@ use std::ffi::{OsStr, OsString};
 use std::fmt;
 use std::path::Path;
 use std::str::FromStr;
+use std::time::Duration;
 
 use super::Exec;
+use crate::setting;
+
+/// The variable with the default of [`Host::timeout`].
+const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 
 /// Where a peer runs, if not on this machine: behind `ssh`, in a container, in a job of a batch system. Needs the feature
 /// `hosts`.
@@ -32,8 +37,9 @@ use super::Exec;
 #[must_use = "a host has no effect until it is the option `on` of a peer"]
 pub struct Host {
     pub(crate) launcher: Launcher,
-    /// The arguments of the user for the launcher, before those of `peer`.
+    /// The arguments of the user for the launcher.
     pub(crate) args: Vec<OsString>,
+    timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -55,7 +61,7 @@ pub(crate) enum Launcher {
 
 impl Host {
     fn new(launcher: Launcher) -> Self {
-        Self { launcher, args: Vec::new() }
+        Self { launcher, args: Vec::new(), timeout: None }
     }
 
     /// This machine, also for a peer that `PEER_PLACEMENT` would place elsewhere.
@@ -114,6 +120,32 @@ impl Host {
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args.extend(args.into_iter().map(Into::into));
         self
+    }
+
+    /// Sets how long a start waits for the host: for a login, an image, or a place in a queue. The default is the variable
+    /// `PEER_HOST_TIMEOUT`, or 50 s. The `timetrap` of the test must be longer.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// let queued = Host::srun(["--partition=gpu"]).timeout(Duration::from_secs(30 * 60));
+    /// ```
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
+        setting::variable(TIMEOUT, setting::duration)
+    }
+
+    /// The time-out that the user has set. A start has refused an invalid variable before.
+    pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
+        self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
+    }
+
+    /// This host, with the arguments and the time-out of `Host::placed()`.
+    pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
+        Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
     }
 
     /// The program that connects to the host.

@@ -195,6 +195,11 @@ pub(super) async fn begin(
         }
     };
     let host = connected.map_err(|failure| host_failed(failure).on(&*node))?;
+    let node = match host.as_ref().filter(|_| options.host.is_none()).map(|host| host.host_name()) {
+        Some(full) if options.longnames == Some(true) => format!("{name}@{full}"),
+        Some(full) => format!("{name}@{}", full.split('.').next().unwrap_or(full)),
+        None => node,
+    };
     let listener = listen(options.connection, &node)?;
     let mut directory = launch_spec.owner.planned_dir(name);
     if let Some(host) = &host {

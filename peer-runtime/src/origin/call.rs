@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use super::address;
 use super::backtraces;
 use super::pending_calls::CallAnswer;
 use super::shared::PeerShared;
@@ -157,7 +158,9 @@ impl UntypedCall {
                 } else {
                     "the function is still running in the node; set a longer limit with `.timeout(..)`"
                 };
-                error.hint(hint).output(self.peer.tail())
+                let network = address::loopback_hint(&self.peer)
+                    .map(|network| format!("\nif it waits for another node: {network}"));
+                error.hint(format!("{hint}{}", network.unwrap_or_default())).output(self.peer.tail())
             }
             CallAnswer::Down(reason) => {
                 self.peer.learn_exit();

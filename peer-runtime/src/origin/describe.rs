@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::address;
 use super::backtraces;
 use super::history::{Activity, ActivityKind};
 use super::pending_calls::CallInFlight;
@@ -53,6 +54,8 @@ pub(crate) struct Description {
     pub(crate) command_line: String,
     /// The options that are not the defaults; `{}` if there are none.
     pub(crate) options: String,
+    /// How to reach it, if its host has a network of its own.
+    pub(crate) network: Option<String>,
     pub(crate) output: String,
 }
 
@@ -224,6 +227,7 @@ pub(super) fn describe(shared: &PeerShared, state: &PeerState, more: &str) -> De
         command_line: command_line(shared),
         // The name is a part of `node`.
         options: StartOptions { name: None, ..(*shared.options).clone() }.to_string(),
+        network: address::loopback_hint(shared),
         output: shared.output.lock().tail().lines(LINES),
     }
 }
@@ -238,7 +242,8 @@ impl Description {
         let doing: String = barriers.chain(calls).chain(last_err).collect();
         let options = if options == "{}" { String::new() } else { format!("  options:      {options}\n") };
         let command = if self.is_running { String::new() } else { format!("  command line: {command_line}\n") };
-        format!("{node} ({process}): {state}\n{doing}{command}{options}")
+        let network = self.network.as_ref().map(|hint| format!("  network:      {hint}\n")).unwrap_or_default();
+        format!("{node} ({process}): {state}\n{doing}{command}{options}{network}")
     }
 }
 

@@ -2,12 +2,14 @@
 
 use std::ffi::OsString;
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::process::ExitStatus;
 use std::sync::{Arc, Weak};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::address;
 use super::call::Call;
 use super::handle::Handle;
 use super::line_wait::{LinePattern, LineWait};
@@ -204,6 +206,27 @@ impl Peer {
     /// node has started. A node of Erlang can have another host in its cluster: call `erlang:node/0` there.
     pub fn node(&self) -> String {
         self.shared().node()
+    }
+
+    /// Returns the IP address at which the test and other nodes reach this peer: 127.0.0.1 on this machine, and an address
+    /// of its host with the option [`on`](StartOptions::on) or `PEER_PLACEMENT`.
+    ///
+    /// The node gets the same address from [`node::ip`](crate::node::ip). The variable `PEER_IP` chooses another one, in
+    /// the option `env` or on the host. Set it for a node behind an `exec` prefix, whose host the origin does not know.
+    pub fn ip(&self) -> IpAddr {
+        address::ip(&self.shared())
+    }
+
+    /// Returns the address of a port of this peer, at its [`ip`](Self::ip).
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// assert_eq!(peer.addr(7000).to_string(), "127.0.0.1:7000");
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn addr(&self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.ip(), port)
     }
 
     /// Returns the name of the node, the part before `@`.

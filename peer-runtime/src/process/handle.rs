@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::memory;
+use crate::ip::HostAddress;
 use crate::mutex::Mutex;
 use crate::options::Signal;
 use crate::reason::Reason;
@@ -29,6 +30,11 @@ pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
 
     /// Whether it is on this machine.
     fn is_here(&self) -> bool;
+
+    /// The address of its host, unless it is on this machine.
+    fn address(&self) -> Option<HostAddress> {
+        None
+    }
 }
 
 #[derive(Debug)]
@@ -62,6 +68,10 @@ impl Process {
     /// Whether it runs on this machine, so that its pid means something here.
     pub(crate) fn is_here(&self) -> bool {
         self.keeper.is_here()
+    }
+
+    pub(crate) fn host_address(&self) -> Option<HostAddress> {
+        self.keeper.address()
     }
 
     /// Whether the process itself has ended. Its descendants may still run.

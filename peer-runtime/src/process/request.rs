@@ -33,10 +33,18 @@ pub(crate) struct SpawnRequest {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) output: Output,
-    pub(crate) undo: Vec<OsString>,
 }
 
 impl SpawnRequest {
+    /// The value of a variable in the new process, if its parent has the value `inherited`.
+    pub(crate) fn variable(&self, name: &str, inherited: Option<OsString>) -> Option<OsString> {
+        match self.env.iter().rev().find(|(changed, _)| changed == name) {
+            Some((_, EnvValue::Set(value))) => Some(value.clone()),
+            Some((_, EnvValue::Remove)) => None,
+            None => inherited,
+        }
+    }
+
     /// The message to the keeper, with the current environment of this process.
     pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> Spawn {
         let bytes = |word: &OsStr| word.as_bytes().to_vec();
@@ -56,9 +64,12 @@ impl SpawnRequest {
             }
         }
         if program == OWN
-            && let Some((name, value)) = loader::variable()
+            && let Some((name, folder)) = loader::variable()
         {
-            env.push(format!("{name}={value}").into_bytes());
+            let (prefix, path) =
+                (format!("{name}="), loader::library_path(folder, self.variable(name, std::env::var_os(name))));
+            env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
+            env.push([prefix.as_bytes(), path.as_bytes()].concat());
         }
         Spawn {
             tag,

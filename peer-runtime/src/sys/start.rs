@@ -86,7 +86,6 @@ impl Start {
 }
 
 /// Sets a variable of the environment.
-#[cfg(feature = "erlang")]
 pub(crate) fn set_variable(_: &Start, name: &std::ffi::OsStr, value: &std::ffi::OsStr) {
     // SAFETY: before main there is one thread, so no other reads the environment.
     unsafe { std::env::set_var(name, value) };

@@ -2,6 +2,7 @@
 //! events, and the bytes of their pipes.
 
 use std::ffi::OsString;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +10,10 @@ use super::keeper::{ProcessEvent, ProcessRequest};
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
+/// The argument of the first process of a container. It adds its libraries to the library path, and becomes the relay.
+pub(crate) const PORTABLE_RELAY: &str = "--peer-relay=portable";
+/// A file system in each container, for the case that the relay cannot write or execute files in `/tmp`.
+pub(crate) const SPARE_DIRECTORY: &str = "/peer-tmp";
 /// The argument that makes a process exit with 0. That proves that the host can load the executable.
 pub(crate) const PROBE: &str = "--peer-relay=probe";
 /// The frame limit: more than the arguments and the environment that the kernel takes for one process.
@@ -94,7 +99,7 @@ pub(crate) struct FarSpawn {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FromRelay {
     /// The first message.
-    Hello(RelayHello),
+    Hello(Box<RelayHello>),
     /// The answer to `Spawn`, with the pid.
     Spawned {
         process: u64,
@@ -122,6 +127,25 @@ pub(crate) struct RelayHello {
     pub(crate) directory: OsString,
     /// The folder of the portable copy, if the relay runs from one.
     pub(crate) portable: Option<String>,
+    /// The directory for copied programs.
+    pub(crate) programs: OsString,
+    /// The host's own `LD_LIBRARY_PATH`.
+    pub(crate) library_path: Option<OsString>,
+    pub(crate) network: Network,
+}
+
+/// What a relay knows about its network.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Network {
+    pub(crate) host: String,
+    /// The same for all processes that share a loopback interface.
+    pub(crate) namespace: String,
+    /// The address that the user has set on the host.
+    pub(crate) chosen: Option<IpAddr>,
+    /// The address at which `ssh` has reached the host.
+    pub(crate) ssh: Option<IpAddr>,
+    /// The address nearest to the default gateway.
+    pub(crate) outward: IpAddr,
 }
 
 /// An error of `execve` and what comes before it: an error number, or a text if there is none.

@@ -15,12 +15,14 @@ use tokio::task::JoinHandle;
 use super::files::Files;
 use super::greeting::{self, Greeted};
 use super::launcher::LauncherProcess;
+use super::network;
 use super::programs::Programs;
 use super::trunk::{self, Trunk, TrunkEnd};
 use crate::error::{HostFailure, HostFault};
 use crate::files::{self, CopiedFile};
 use crate::io_thread;
-use crate::launch::PLACEMENT;
+use crate::ip::{self, HostAddress};
+use crate::launch::{self, PLACEMENT};
 use crate::link::reader::Reader;
 use crate::mutex::Mutex;
 use crate::options::{EnvValue, Host};
@@ -56,6 +58,7 @@ pub(crate) struct HostConnection {
     host: Host,
     trunk: Arc<Trunk>,
     launcher: LauncherProcess,
+    address: HostAddress,
     hello: RelayHello,
     /// Whether `finish` waits for the last words of the launcher.
     is_finishing: AtomicBool,
@@ -74,6 +77,7 @@ impl HostConnection {
             host: host.clone(),
             trunk,
             launcher,
+            address: network::address(host, &hello.network),
             hello,
             is_finishing: AtomicBool::new(false),
             programs: Programs::default(),
@@ -84,7 +88,9 @@ impl HostConnection {
         if connection.trunk.outbox.open(input).is_err() {
             connection.trunk.close(); // The relay ends with its input.
         }
-        if let Ok(directory) = std::env::current_dir() {
+        if !launch::sets_directory(host)
+            && let Ok(directory) = std::env::current_dir()
+        {
             connection.trunk.control(ToRelay::Enter(directory.into()));
         }
         io_thread::spawn(Arc::clone(&connection).serve(output, stream));
@@ -122,6 +128,10 @@ impl HostConnection {
                 }
             }
         }
+    }
+
+    pub(crate) fn host_name(&self) -> &str {
+        &self.hello.network.host
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -231,7 +241,7 @@ impl HostConnection {
             entries.insert(number, Entry { state: State::Requested(answer), outputs, _input: open });
             frames
         };
-        let spawn = far(request, name, makes_dir, frames.is_some());
+        let spawn = far(self, request, name, makes_dir, frames.is_some());
         self.trunk.control(ToRelay::Spawn { process: number, spawn });
         let process = tokio::select! {
             spawned = spawned => spawned.map_err(|_| self.lost())??,
@@ -309,6 +319,10 @@ impl ProcessKeeper for HostConnection {
         io::Error::new(io::ErrorKind::TimedOut, format!("host `{}` has not answered for {limit}", self.host))
     }
 
+    fn address(&self) -> Option<HostAddress> {
+        Some(self.address)
+    }
+
     fn is_here(&self) -> bool {
         false
     }
@@ -324,13 +338,14 @@ fn is_gone(process: Arc<Process>, outputs: Vec<JoinHandle<()>>, event: ProcessEv
     });
 }
 
-fn far(request: SpawnRequest, name: Option<&str>, makes_dir: bool, has_frames: bool) -> FarSpawn {
+fn far(to: &HostConnection, request: SpawnRequest, name: Option<&str>, makes_dir: bool, has_frames: bool) -> FarSpawn {
     let SpawnRequest { program, arg0, args, env, current_dir, .. } = request;
     let is_passed_on =
         |name: &OsString| PASSED_ON.iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()));
     let own = std::env::vars_os().filter(|(name, _)| is_passed_on(name)).map(|(name, value)| (name, Some(value)));
+    let own = own.filter(|(name, _)| !launch::sets_variable(&to.host, &name.to_string_lossy()));
     // The nodes there start their own peers beside them.
-    let own = own.chain([(PLACEMENT.into(), None)]);
+    let own = own.chain([(PLACEMENT.into(), None), (ip::VARIABLE.into(), Some(to.address.ip.to_string().into()))]);
     let asked = env.into_iter().map(|(name, value)| match value {
         EnvValue::Set(value) => (name, Some(value)),
         EnvValue::Remove => (name, None),

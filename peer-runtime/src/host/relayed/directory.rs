@@ -8,12 +8,14 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FlockOperation::NonBlockingLockExclusive;
-use rustix::fs::flock;
+use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat};
 
 use crate::name;
 use crate::resources;
 use crate::secure_dir;
-use crate::timeouts::ABANDONED;
+use crate::sys;
+use crate::timeouts::{ABANDONED, BUILD_TOUCHED, Deadline};
+use crate::wire::relay::SPARE_DIRECTORY;
 
 /// The beginning of its name.
 const PREFIX: &str = "peer-relay-";
@@ -27,6 +29,8 @@ pub(super) struct Directory {
     kept: HashSet<OsString>,
     /// Whether the origin has ended in order. Otherwise it may be looking for the cause in these files.
     in_order: bool,
+    /// The directory for programs, if this one cannot execute them.
+    programs: Option<Box<Self>>,
     _lock: File,
 }
 
@@ -35,7 +39,19 @@ impl Directory {
         let temporary = std::env::temp_dir();
         // An image from scratch has none.
         let _ = fs::create_dir(&temporary);
-        remove_abandoned(&temporary);
+        let mut made = Self::make_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
+            None => Self::make_in(Path::new(SPARE_DIRECTORY)).map_err(|_| error),
+            Some(_) => Err(error),
+        })?;
+        if statvfs(&made.path)?.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+            let executable = cached_build().unwrap_or_else(|| SPARE_DIRECTORY.into());
+            made.programs = Some(Box::new(Self::make_in(&executable)?));
+        }
+        Ok(made)
+    }
+
+    fn make_in(temporary: &Path) -> io::Result<Self> {
+        remove_abandoned(temporary);
         let path = loop {
             let path = temporary.join(name::random_name(PREFIX.trim_end_matches('-')));
             match secure_dir::create(&path) {
@@ -48,11 +64,15 @@ impl Directory {
         let with_path = |error: io::Error| not_made(&path, &error);
         let lock = File::create(path.join(LOCK)).map_err(with_path)?;
         flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
-        Ok(Self { path, kept: HashSet::new(), in_order: false, _lock: lock })
+        Ok(Self { path, kept: HashSet::new(), in_order: false, programs: None, _lock: lock })
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.path
+    }
+
+    pub(super) fn programs(&self) -> &Path {
+        self.programs.as_deref().unwrap_or(self).path()
     }
 
     /// Ends a directory in it, of a test: returns it if it is to be removed, or keeps it for ever.
@@ -70,6 +90,9 @@ impl Directory {
 
     /// Removes all that is not kept. After a lost connection, a later relay does.
     pub(super) fn end(self) -> io::Result<()> {
+        if let Some(programs) = &self.programs {
+            resources::remove(&programs.path)?;
+        }
         let is_empty = fs::read_dir(&self.path)?.flatten().all(|entry| entry.file_name() == OsStr::new(LOCK));
         if !self.in_order && !is_empty {
             return Ok(());
@@ -84,6 +107,23 @@ impl Directory {
             }
         }
         Ok(())
+    }
+}
+
+/// The folder of this executable in the cache of the host. A container has no cache.
+fn cached_build() -> Option<PathBuf> {
+    let build = format!("{:032x}", sys::build_id());
+    name::own_path().ancestors().find(|folder| folder.ends_with(&build)).map(Path::to_owned)
+}
+
+/// Marks this executable as used, for all machines that share the cache.
+pub(super) async fn keep_build_cached() {
+    while let Some(build) = cached_build() {
+        Deadline::after(BUILD_TOUCHED).passed().await;
+        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+        let times = Timestamps { last_access: now, last_modification: now };
+        // Not on the I/O thread: a file server may be slow. After an error, the next turn tries again.
+        let _ = tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty())).await;
     }
 }
 

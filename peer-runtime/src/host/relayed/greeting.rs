@@ -3,7 +3,11 @@
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use tokio::io::Interest;
 
 use super::launcher::{KEPT, LauncherProcess, Said};
@@ -15,7 +19,7 @@ use crate::link::reader::Reader;
 use crate::options::Host;
 use crate::reason::Reason;
 use crate::sys;
-use crate::timeouts::{Deadline, HOST, KILLED};
+use crate::timeouts::{Deadline, HOST, KILLED, SSH_RETRY};
 use crate::wire::PROTOCOL;
 use crate::wire::frame::{Item, Stream};
 use crate::wire::message;
@@ -33,6 +37,25 @@ pub(super) struct Greeted {
 
 /// Starts a relay. `peer` gives its name to a host that is made for it.
 pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailure> {
+    let limit = host.chosen_timeout().unwrap_or(HOST);
+    let deadline = Deadline::after(limit);
+    let (mut retries, mut backoff) = (0, *SSH_RETRY.start());
+    loop {
+        let failure = match attempt(host, peer, deadline, limit).await {
+            Ok(greeted) => return Ok(greeted),
+            Err(failure) => failure,
+        };
+        // Test processes that were refused together must not return together.
+        let pause = backoff.mul_f64(UnwrapErr(SysRng).random_range(0.5..1.5));
+        if retries >= failure.retries() || pause >= deadline.left() {
+            return Err(failure);
+        }
+        Deadline::after(pause).passed().await;
+        (retries, backoff) = (retries + 1, (backoff * 2).min(*SSH_RETRY.end()));
+    }
+}
+
+async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -> Result<Greeted, HostFailure> {
     let launcher_name = host.program().to_string_lossy().into_owned();
     let of = if launch::is_placed(host) { " of PEER_PLACEMENT" } else { "" };
     let fail = |fault, said: &Said| HostFailure {
@@ -57,7 +80,7 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
     let mut stream = Stream::text(LIMIT);
     let greeted = tokio::select! {
         greeted = hear(stdin, &output, &mut stream, &said) => greeted,
-        () = Deadline::after(HOST).passed() => Err(HostFault::TimedOut(HOST)),
+        () = deadline.passed() => Err(HostFault::TimedOut(limit)),
     };
     let mut fault = match greeted {
         Ok((hello, input)) => {
@@ -109,7 +132,7 @@ async fn hear(
             Some(Item::Frame(frame)) => {
                 return match message::decode::<Relayed<FromRelay>>(frame) {
                     Ok((Relayed::Control(FromRelay::Hello(hello)), _)) if hello.protocol == PROTOCOL => {
-                        Ok((hello, input.into_inner()))
+                        Ok((*hello, input.into_inner()))
                     }
                     _ => Err(HostFault::Other("its relay has another version of `peer`".to_owned())),
                 };

@@ -12,8 +12,7 @@ use object::Endianness;
 use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 
-use crate::launch::EXECUTABLE;
-use crate::loader::PORTABLE;
+use crate::loader::{EXECUTABLE, LOADER, PORTABLE};
 use crate::name;
 use crate::process::OWN;
 use crate::resources;
@@ -23,9 +22,6 @@ use crate::timeouts::COPY_KEPT;
 
 /// A container may run as any user.
 const MODE: u32 = 0o755;
-
-/// The name of the loader in the folder.
-pub(super) const LOADER: &str = "ld.so";
 
 /// Makes the copy that containers mount, unless an earlier run of the same build has. Returns its folder.
 pub(super) fn copy() -> io::Result<PathBuf> {

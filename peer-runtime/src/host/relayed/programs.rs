@@ -1,15 +1,16 @@
 //! The programs that were copied to a host: those that cargo has built here.
 
 use std::collections::HashMap;
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::files::Transfer;
-use super::portable::{self, LOADER};
+use super::portable;
 use crate::cargo;
-use crate::launch::MAIN;
-use crate::loader::LIBRARY_PATH;
+use crate::launch::{MAIN, RELEASES};
+use crate::loader::{self, LIBRARY_PATH, LOADER};
 use crate::process::SpawnRequest;
 use crate::wire::relay::RelayHello;
 
@@ -33,7 +34,8 @@ impl Programs {
         relay: &RelayHello,
     ) -> io::Result<()> {
         // The host cannot have it. Any other program must be there.
-        if cargo::target_dir(&request.program).is_none() {
+        let is_release = request.program.iter().any(|folder| folder == RELEASES);
+        if cargo::target_dir(&request.program).is_none() && !is_release {
             return Ok(());
         }
         let version = (request.program.clone(), std::fs::metadata(&request.program)?.modified()?);
@@ -51,7 +53,7 @@ impl Programs {
                 });
                 let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
                 let name = request.program.file_name().unwrap_or_default();
-                let path = Path::new(&relay.directory).join(number.to_string()).join(name);
+                let path = Path::new(&relay.programs).join(number.to_string()).join(name);
                 transfer.add(number, path.clone(), 0o700, &bytes).await?;
                 transfer.finish().await?;
                 let copied = CopiedProgram { path, has_own_loader };
@@ -63,7 +65,7 @@ impl Programs {
         if copied.has_own_loader
             && let Some(folder) = &relay.portable
         {
-            use_own_loader(request, folder);
+            use_own_loader(request, folder, relay.library_path.clone());
         }
         Ok(())
     }
@@ -71,12 +73,13 @@ impl Programs {
 
 /// Makes a program find the libraries in `folder`. A node hides the variable from its children. Any other
 /// program would not, so the loader starts it.
-fn use_own_loader(request: &mut SpawnRequest, folder: &str) {
+fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
+    let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
     if request.args.iter().any(|arg| arg == MAIN) {
-        request.env.push((LIBRARY_PATH.into(), folder.into()));
+        request.env.push((LIBRARY_PATH.into(), path.into()));
         return;
     }
     let loader = Path::new(folder).join(LOADER);
     let program = std::mem::replace(&mut request.program, loader);
-    request.args.splice(0..0, ["--library-path".into(), folder.into(), program.into()]);
+    request.args.splice(0..0, ["--library-path".into(), path, program.into()]);
 }

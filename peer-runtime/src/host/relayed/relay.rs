@@ -14,10 +14,12 @@ use rustix::termios::{self, OptionalActions};
 use tokio::sync::{mpsc, watch};
 
 use super::directory::{self, Directory};
+use super::network;
 use super::trunk::Trunk;
 use crate::io_thread;
+use crate::launch;
 use crate::link::reader::Reader;
-use crate::loader;
+use crate::loader::{self, LIBRARY_PATH, PORTABLE};
 use crate::mutex::Mutex;
 use crate::options::EnvValue;
 use crate::process::{self, Output, Process, SpawnRequest, Spawned};
@@ -29,7 +31,7 @@ use crate::threads;
 use crate::wire::frame::Stream;
 use crate::wire::keeper::{Exit, ProcessEvent, ProcessRequest};
 use crate::wire::relay::{
-    FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
+    FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PORTABLE_RELAY, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
 };
 use crate::wire::{MAGIC, PROTOCOL};
 
@@ -72,14 +74,22 @@ fn write(trunk: &Trunk, NewFile { number, path, mode, mut content }: NewFile) {
 /// If the arguments of this process ask for a relay, serves the origin, whose connection is standard input and output, and
 /// ends with it.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
-    match args {
-        [_, flag] if flag == RELAY => {}
-        [_, flag] if flag == PROBE => sys::exit_now(0),
-        _ => return,
-    }
-    sys::ignore_sigpipe();
-    let served = io_thread::handle().block_on(io_thread::run(run()));
-    if let Some(Err(error)) = served {
+    let served = match args {
+        [_, flag] if flag == RELAY => {
+            sys::ignore_sigpipe();
+            io_thread::handle().block_on(io_thread::run(run())).unwrap_or(Ok(()))
+        }
+        [own, flag] if flag == PORTABLE_RELAY => {
+            let path = loader::library_path(PORTABLE, std::env::var_os(LIBRARY_PATH));
+            Err(process::replace(own, &[RELAY.into()], &[(LIBRARY_PATH, &path)]))
+        }
+        [_, flag] if flag == PROBE => Ok(()),
+        _ => match launch::become_shell_if_asked(args) {
+            Ok(()) => return,
+            failed => failed,
+        },
+    };
+    if let Err(error) = served {
         // Fails if standard error is closed.
         let _ = writeln!(io::stderr(), "peer: {error}");
         sys::exit_now(1);
@@ -89,12 +99,21 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
 
 async fn run() -> io::Result<()> {
     let (input, output) = take_descriptors()?;
+    let network = network::describe()?;
     let directory = Directory::make()?;
     let trunk = Arc::new(Trunk::new());
     trunk.outbox.open(output)?;
     trunk.outbox.send(MAGIC);
     let portable = loader::variable().map(|(_, folder)| folder.to_owned());
-    trunk.control(FromRelay::Hello(RelayHello { protocol: PROTOCOL, directory: directory.path().into(), portable }));
+    trunk.control(FromRelay::Hello(Box::new(RelayHello {
+        protocol: PROTOCOL,
+        directory: directory.path().into(),
+        portable,
+        programs: directory.programs().into(),
+        library_path: std::env::var_os(LIBRARY_PATH),
+        network,
+    })));
+    io_thread::spawn(directory::keep_build_cached());
     let upkeep = trunk.begin_upkeep();
     let (files, new) = std::sync::mpsc::channel();
     let writes = Arc::clone(&trunk);
@@ -233,7 +252,7 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     let env = env.into_iter().map(|(name, value)| (name, EnvValue::from(value))).collect();
     let output = if has_frames { Output::Separate } else { Output::Console };
     let (program, current_dir) = (program.into(), current_dir.map(Into::into));
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, undo: Vec::new() })
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output })
 }
 
 fn failure(error: &io::Error) -> FarSpawnFailure {

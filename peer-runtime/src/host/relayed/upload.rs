@@ -10,9 +10,9 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{portable, trunk};
-use crate::launch::{self, EXECUTABLE};
+use crate::launch;
 use crate::link::reader::Reader;
-use crate::loader::PORTABLE;
+use crate::loader::{EXECUTABLE, PORTABLE};
 use crate::options::StartOptions;
 use crate::process::{self, OWN, Output, SpawnRequest, Spawned};
 use crate::reason::Reason;

@@ -15,8 +15,10 @@ clean_up() {
     leaked pod "$error" "kubectl delete pod --namespace=${created#* } $name"
 }
 
-manifest=$(kubectl patch "$@" --local --filename="$template" --type=merge --output=json \
-    --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"$name\"}}}") || exit
+render() { kubectl patch --local --filename="$template" --type=merge "$@"; }
+label=$(render "$@" --patch='{}' --output=jsonpath='{.metadata.labels.peer}') || exit
+manifest=$(render "$@" --output=json \
+    --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"${label:-$name}\"}}}") || exit
 # Quoted now, since a trap sees the arguments of the function that it interrupts.
 flags=$(for flag; do printf "'%s' " "$(printf %s "$flag" | sed "s/'/'\\\\''/g")"; done)
 trap 'eval "finish $flags"' EXIT

@@ -1,6 +1,8 @@
+# shellcheck shell=sh disable=SC2010,SC2015 # `ls` sorts by time, and each `||` handles all failures before it.
 # Runs on a host. Starts the relay from the cache of executables, and fills that cache first.
 # `launch/host.rs` replaces each @NAME@ and joins the lines, so that any login shell can pass the script on. So each
 # command ends with a semicolon, and there are no single quotes.
+if test -t 0; then echo "standard input is a terminal" >&2; exit 126; fi;
 cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/peer;
 # A user may have no home, as in a pod with a read-only root.
 test -n "$XDG_CACHE_HOME" || (umask 077; mkdir -p "$cache") 2>/dev/null || cache=${TMPDIR:-/tmp}/peer-cache-$(id -u);
@@ -12,17 +14,27 @@ touch "$build";
 
 unpack() { if test "$1" = zstd; then zstd -dc; else cat; fi; };
 
+# Removes the builds that were unused for a week, and the oldest ones beyond 2 GiB. A relay touches its build each
+# minute, since other machines may share the cache.
+evict() {
+    total=0;
+    ls -t "$cache" | grep -E "^[0-9a-f]{32}$" | while read -r old; do
+        for size in $(stat -c %s "$cache/$old"/* "$cache/$old"/*/* 2>/dev/null); do total=$((total + size / 1024)); done;
+        if test "$total" -gt 2097152; then limit=600; else limit=604800; fi;
+        used=$(stat -c %Y "$cache/$old" 2>/dev/null) || continue;
+        # Both times are those of the file server.
+        test $(($(stat -c %Y "$build") - used)) -lt "$limit" || rm -rf "${cache:?}/$old";
+    done;
+};
+
 # Fills a folder. The executable comes last, so a folder that has it is complete. Each file has its own request, since
 # `head` may read more than it prints.
 fetch() (
     test -s "$1/@EXECUTABLE@" && exit;
     umask 077;
-    # The newest eight builds stay, and so does a build that runs.
-    ls -t "$cache" | grep -E "^[0-9a-f]{32}$" | tail -n +9 | while read -r old; do
-        grep -qs "/$old/" /proc/[0-9]*/maps || rm -rf "$cache/$old";
-    done;
+    evict;
     mkdir -p "$1";
-    if command -v zstd >/dev/null; then best=zstd; else best=cat; fi;
+    if command -v zstd >/dev/null; then best=zstd; else best="cat"; fi;
     until test -s "$1/@EXECUTABLE@"; do
         printf "\n%s\n" "@NEEDS@$(uname -m) $best $1";
         read -r sent unpacker size name && part=$(mktemp "$1/part.XXXXXX") || exit 125;
@@ -39,5 +51,5 @@ if ls /lib*/ld-linux* >/dev/null 2>&1; then
     "$build/@EXECUTABLE@" @PROBE@ </dev/null >/dev/null 2>&1 && exec "$build/@EXECUTABLE@" @RELAY@;
 fi;
 fetch "$build@PORTABLE@" || exit;
-export LD_LIBRARY_PATH="$build@PORTABLE@";
+export LD_LIBRARY_PATH="$build@PORTABLE@${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}";
 exec "$build@PORTABLE@/@EXECUTABLE@" @RELAY@
