@@ -1,5 +1,7 @@
 //! A cluster of two releases: each node runs the program as it was at a tag of its repository.
 
+mod checkouts;
+
 use std::path::Path;
 use std::process::Command;
 

@@ -8,35 +8,14 @@ use super::last_output::Tail;
 use crate::cargo;
 use crate::error::{Error, ErrorKind};
 use crate::io_thread;
+use crate::launch::RELEASES;
 use crate::link::reader::Reader;
 use crate::name;
 use crate::options::{Exec, StartOptions};
 use crate::process::{self, Output, SpawnRequest, Spawned};
 use crate::reason::Reason;
 
-/// The arguments: the release, the program, the cache, and `--release` or nothing. Prints the path of the program.
-const BUILD: &str = r#"set -e
-release=$1 program=$2 cache=$3 profile=$4
-commit=$(git rev-parse --verify --quiet "$release^{commit}") || { echo "there is no tag, branch or commit \`$release\`" >&2; exit 1; }
-folder=$cache/$commit$profile
-if ! test -x "$folder/$program"; then
-    mkdir -p "$folder"
-    exec 9>"$cache/lock"
-    flock 9
-fi
-if ! test -x "$folder/$program"; then
-    below=$(git rev-parse --show-prefix)
-    # Touched, since cargo compares only times: the sources of another commit may be as old.
-    git -C "$(git rev-parse --show-toplevel)" archive --prefix=source/ "$commit" | tar -x --touch --directory "$folder"
-    cd "$folder/source/$below"
-    "${CARGO:-cargo}" build --quiet --bin "$program" --target-dir "$cache/target" $profile >&2
-    built=debug
-    test -z "$profile" || built=release
-    cp "$cache/target/$built/$program" "$folder/.$program"
-    mv "$folder/.$program" "$folder/$program"
-    rm -rf "$folder/source"
-fi
-echo "$folder/$program""#;
+const BUILD: &str = include_str!("release/build.sh");
 
 /// The release that is the program as it is.
 const SELF: &str = "self";
@@ -52,10 +31,8 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
     }
     let program = exec.program.file_name().unwrap_or_default().to_owned();
     let own = name::own_path();
-    let cache = cargo::target_dir(&own).map_or_else(std::env::temp_dir, PathBuf::from).join("peer-releases");
-    let is_release = cargo::target_dir(&own)
-        .and_then(|target| own.strip_prefix(target).ok())
-        .is_some_and(|below| below.iter().any(|folder| folder == "release"));
+    let cache = cargo::output_dir().map(|target| target.join(RELEASES)).unwrap_or_default();
+    let is_release = cargo::profile_dir(&own).is_some_and(|profile| profile.ends_with("release"));
     let profile = if is_release { "--release" } else { "" };
     let args: [OsString; 7] =
         ["-c".into(), BUILD.into(), "sh".into(), (&release).into(), program.clone(), cache.into(), profile.into()];
