@@ -167,7 +167,7 @@ impl Process {
     }
 
     fn silent(&self, timeout: Duration, what: &str) -> Error {
-        if self.events.is_closed() {
+        if !self.cluster.table.lock().is_alive(&self.pid) {
             let what = "the process has ended: its node has stopped, or another process has killed it";
             return self.error(ErrorKind::NoProcess(None), what);
         }

@@ -113,6 +113,10 @@ impl Table {
         Some(Pid { node: self.node.clone(), id, serial, creation: self.creation })
     }
 
+    pub(super) fn is_alive(&mut self, pid: &Pid) -> bool {
+        self.find(pid).is_some()
+    }
+
     fn find(&mut self, pid: &Pid) -> Option<&mut Process> {
         let is_ours = pid.node == self.node && pid.creation == self.creation;
         self.processes.get_mut(&(pid.id, pid.serial)).filter(|_| is_ours)
