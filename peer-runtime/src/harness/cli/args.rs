@@ -24,6 +24,7 @@ const COLORS: &[(&str, ColorSetting)] =
 
 /// The arguments of a run.
 #[derive(Debug, Parser)]
+#[group(skip)]
 pub(super) struct Arguments {
     #[command(flatten)]
     pub(super) libtest: libtest_mimic::Arguments,
