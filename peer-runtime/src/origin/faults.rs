@@ -13,7 +13,7 @@ use crate::reason::Reason;
 /// The reason of an end by [`Peer::kill`](crate::Peer::kill).
 pub(super) const KILLED: Reason = Reason::Killed(9);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Faults {
     kill: watch::Sender<bool>,
     paused: AtomicBool,
@@ -21,6 +21,13 @@ pub(super) struct Faults {
     sent: AtomicU32,
     /// Held while the process is being paused or resumed.
     pub(super) turn: Mutex<()>,
+}
+
+impl Default for Faults {
+    fn default() -> Self {
+        let (paused, sent, turn) = Default::default();
+        Self { kill: watch::channel(false).0, paused, sent, turn }
+    }
 }
 
 impl Faults {

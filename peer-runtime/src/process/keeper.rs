@@ -111,7 +111,7 @@ impl Keeper {
             socket: Arc::new(KeeperSocket::new(ours, child.id())?),
             process: Mutex::new(Some(child)),
             entries: Mutex::new(Some(HashMap::new())),
-            lost: watch::Sender::new(false),
+            lost: watch::channel(false).0,
             unable: OnceLock::new(),
         });
         keeper.socket.request(&ToKeeper::Keep { origin: std::process::id(), runner: RUNNER.get().copied() });

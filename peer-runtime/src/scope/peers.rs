@@ -14,13 +14,18 @@ use crate::state::PeerState;
 /// How many peers that are down are kept for a report.
 const REMEMBERED: usize = 64;
 
-#[derive(Default)]
 pub(super) struct Peers {
     /// Every peer that was started, and whether it is linked.
     entries: Mutex<Vec<(Peer, bool)>>,
     /// How many starts and restarts are in progress.
     starting: watch::Sender<usize>,
     has_ended: watch::Sender<bool>,
+}
+
+impl Default for Peers {
+    fn default() -> Self {
+        Self { entries: Mutex::default(), starting: watch::channel(0).0, has_ended: watch::channel(false).0 }
+    }
 }
 
 struct Starting(Arc<Peers>);

@@ -17,13 +17,18 @@ type Callback = Box<dyn Fn() + Send + Sync>;
 #[derive(Clone, Default)]
 pub(crate) struct Cancel(Arc<Shared>);
 
-#[derive(Default)]
 struct Shared {
     /// When the run was interrupted.
     at: watch::Sender<Option<Instant>>,
     /// Called in the order in which they subscribed.
     callbacks: Mutex<Vec<(u64, Callback)>>,
     next: AtomicU64,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        Self { at: watch::channel(None).0, callbacks: Mutex::default(), next: AtomicU64::new(0) }
+    }
 }
 
 /// Keeps a callback subscribed until it is dropped.
