@@ -120,6 +120,7 @@ fn run(supervisor: &mut Supervisor, origin_fd: &OwnedFd, origin: u32) -> io::Res
                 ToKeeper::Keep { .. } => return Ok(()),
                 ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
                 ToKeeper::Process { tag, request } => match request {
+                    ProcessRequest::Release => supervisor.release(tag),
                     ProcessRequest::Kill => supervisor.kill(tag),
                     ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal.native()),
                     ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),

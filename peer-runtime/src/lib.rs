@@ -18,6 +18,7 @@ mod barrier;
 mod bounded_log;
 mod cargo;
 mod codec;
+mod elf;
 mod error;
 mod eventually;
 mod failure;
@@ -52,6 +53,9 @@ mod wire;
 mod dist;
 
 mod loader;
+
+#[cfg(feature = "stacks")]
+mod tracer;
 
 mod stacks;
 

@@ -27,6 +27,7 @@ mod line_wait;
 mod output;
 mod peer;
 mod pending_calls;
+mod post_mortem;
 mod readiness;
 mod release;
 mod send;

@@ -24,6 +24,8 @@ mod signals;
 mod start;
 #[cfg(feature = "stacks")]
 mod tcp_info;
+#[cfg(feature = "stacks")]
+mod trace;
 mod waker;
 
 pub(crate) use addresses::addresses;
@@ -31,6 +33,8 @@ pub(crate) use build::{build_id, libraries};
 pub(crate) use clone::{SpawnPlan, spawn};
 #[cfg(feature = "erlang")]
 pub(crate) use crash::catch_crashes;
+#[cfg(feature = "stacks")]
+pub(crate) use crash::{CRASH_SIGNALS, has_exit_site};
 pub(crate) use crash::{announce_crashes, crash_is_seen, expect_exit, report_stack_overflow, watch_this_thread};
 #[cfg(feature = "erlang")]
 pub(crate) use last_words::save_last_words;
@@ -44,6 +48,8 @@ pub(crate) use signals::{SignalFd, block_signals, close_from, handles, next_ende
 pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};
 #[cfg(feature = "stacks")]
 pub(crate) use tcp_info::tcp_silence;
+#[cfg(feature = "stacks")]
+pub(crate) use trace::{Stop, StopCause, interrupt, next_stop, seize};
 pub(crate) use waker::poll_observed;
 
 /// Ends the process at once: no destructor, no `atexit` handler, nothing that could block.
@@ -61,9 +67,8 @@ pub(crate) fn ignore_sigpipe() {
 
 /// Registers a descriptor with the I/O thread, which must be the current runtime.
 pub(crate) fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
-    // SAFETY: an `OwnedFd` is the same open descriptor until it is dropped, which is after the
-    // registration has been undone.
-    unsafe { Ok(AsyncFd::register_with_interest(fd, interest)?) }
+    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement")]
+    AsyncFd::with_interest(fd, interest)
 }
 
 /// Runs `run` when main returns or the process calls `exit`; also in a forked child that does.

@@ -37,6 +37,8 @@ pub(crate) const SOON: Duration = Duration::from_millis(500);
 pub(crate) const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
 /// Between the loss of a control connection and the exit status that explains it.
 pub(crate) const EXIT_AFTER_LINK: Duration = Duration::from_millis(500);
+/// The same for a server, which may close all descriptors as a daemon does, and fail later. Less than [`CALL`].
+pub(crate) const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
 /// From the failure of a test until the I/O thread has read what had arrived by then; far more than it needs.
 pub(crate) const READ: Duration = Duration::from_secs(1);
 /// From the failure of a test until its report stops waiting for peers that are ending at that moment.

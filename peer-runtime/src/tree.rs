@@ -98,6 +98,12 @@ pub(crate) fn is_exiting(pid: u32) -> bool {
     }
 }
 
+/// Whether the kernel is writing the core file of the process. It marks the process as exiting only afterwards.
+pub(crate) fn is_dumping_core(pid: u32) -> bool {
+    fs::read(format!("/proc/{pid}/status"))
+        .is_ok_and(|status| String::from_utf8_lossy(&status).contains("CoreDumping:\t1"))
+}
+
 /// The fields of a `stat` file after the name.
 fn after_name(stat: &[u8]) -> Option<std::str::SplitAsciiWhitespace<'_>> {
     // The name, in parentheses, may contain anything.

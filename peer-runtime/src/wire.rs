@@ -10,12 +10,15 @@
 //! `Bye`, `Arrive`, `Withdraw`.
 
 pub(crate) mod crash;
+pub(crate) mod first_edition;
 pub(crate) mod frame;
 mod item;
 pub(crate) mod keeper;
 pub(crate) mod message;
 #[cfg(feature = "erlang")]
 pub(crate) mod otp;
+#[cfg(test)]
+mod pinned;
 pub(crate) mod process_tag;
 #[cfg(feature = "hosts")]
 pub(crate) mod relay;

@@ -76,6 +76,9 @@ impl Supervisor {
             None => Err(SpawnFailure { step: Step::Fork, errno: Errno::MFILE.raw_os_error() }),
         };
         let outcome = spawned.map(|(name, pid)| {
+            if spawn.is_held {
+                signal(pid, Signal::STOP);
+            }
             let child = Child {
                 pid,
                 is_guard: spawn.is_guard,
@@ -102,6 +105,12 @@ impl Supervisor {
         if let Some(pid) = self.running(tag) {
             kill_group(pid);
             signal(pid, Signal::KILL);
+        }
+    }
+
+    pub(super) fn release(&self, tag: ProcessTag) {
+        if let Some(pid) = self.running(tag) {
+            signal(pid, Signal::CONT);
         }
     }
 

@@ -60,6 +60,7 @@ pub(super) fn fail(why: &str) -> ! {
 }
 
 fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
+    descriptors::keep_console()?;
     let mut incoming = Incoming { fd: descriptors::take_input()?, stream: Stream::frames(FRAME_LIMIT) };
     let frame = incoming
         .frame()
@@ -137,9 +138,10 @@ impl Prepared {
                     blocking::connect(addresses, Deadline::after(CONNECT), silence).map_err(|error| {
                         io::Error::new(error.kind(), format!("cannot connect to the TCP port of the origin: {error}"))
                     })?;
-                incoming = Incoming { fd: read, stream: Stream::frames(spec.frame_limit as usize) };
+                incoming =
+                    Incoming { fd: descriptors::set_aside(read)?, stream: Stream::frames(spec.frame_limit as usize) };
                 debug(&spec, "connected");
-                write
+                descriptors::set_aside(write)?
             }
             #[cfg(feature = "erlang")]
             (Connect::Distribution { origin, cookie, epmd_port }, _) => {

@@ -6,22 +6,52 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
+use std::sync::OnceLock;
 
 use rustix::stdio;
 
 /// The lowest number of a descriptor for frames, above the standard ones.
 const FIRST_FREE: i32 = 3;
+/// Where the descriptors of the node begin. A server that closes all descriptors gets the lowest numbers for its next
+/// files, and the node must not write frames into those.
+const ASIDE: i32 = 200;
+
+/// A copy of the console from before main. It also shows whether the server has closed the descriptors of the node.
+static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
+
+/// Copies a descriptor to a number that the server is unlikely to use.
+pub(super) fn set_aside(fd: impl AsFd) -> io::Result<OwnedFd> {
+    let copy = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
+    // `ulimit -n` may be lower.
+    Ok(copy(ASIDE).or_else(|_| copy(FIRST_FREE))?)
+}
+
+/// Copies standard error before the server can redirect it.
+pub(super) fn keep_console() -> io::Result<()> {
+    let console = set_aside(stdio::stderr())?;
+    CONSOLE.get_or_init(|| console);
+    Ok(())
+}
+
+pub(super) fn console() -> Option<BorrowedFd<'static>> {
+    CONSOLE.get().map(AsFd::as_fd)
+}
+
+/// Whether the server has closed descriptors that it did not open.
+pub(super) fn are_closed() -> bool {
+    console().is_some_and(|console| rustix::io::fcntl_getfd(console).is_err())
+}
 
 /// Copies standard input, which carries the boot specification, to another descriptor.
 pub(super) fn take_input() -> io::Result<OwnedFd> {
-    Ok(rustix::io::fcntl_dupfd_cloexec(stdio::stdin(), FIRST_FREE)?)
+    set_aside(stdio::stdin())
 }
 
 /// Copies standard output to another descriptor, for frames, and makes standard output a part of the console.
 pub(super) fn take_output() -> io::Result<OwnedFd> {
-    let frames = rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE)?;
+    let frames = set_aside(stdio::stdout())?;
     stdio::dup2_stdout(stdio::stderr())?;
     Ok(frames)
 }
@@ -31,7 +61,7 @@ pub(super) fn take_output() -> io::Result<OwnedFd> {
 pub(super) fn feed_input() -> io::Result<OwnedFd> {
     let (read, write) = io::pipe()?;
     stdio::dup2_stdin(&read)?;
-    Ok(OwnedFd::from(write))
+    set_aside(write)
 }
 
 /// Replaces standard input by that of the process `pid` if that is a terminal, and by `/dev/null` otherwise.
@@ -51,7 +81,7 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
 /// Copies standard error.
 #[cfg(feature = "erlang")]
 pub(super) fn copy_errors() -> io::Result<OwnedFd> {
-    Ok(rustix::io::fcntl_dupfd_cloexec(stdio::stderr(), FIRST_FREE)?)
+    set_aside(stdio::stderr())
 }
 
 /// Makes standard input empty.
@@ -64,8 +94,7 @@ pub(super) fn empty_input() -> io::Result<()> {
 /// original standard output, if that carries frames.
 #[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
-    let frames =
-        if carries_frames { Some(rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE)?) } else { None };
+    let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
     let (read, write) = io::pipe()?;
     stdio::dup2_stdout(&write)?;
     stdio::dup2_stderr(&write)?;

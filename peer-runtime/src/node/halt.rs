@@ -6,11 +6,12 @@ use std::sync::OnceLock;
 use rustix::process::Signal;
 use tokio::sync::Semaphore;
 
+use super::descriptors;
 use super::runtime::{self, NodeRuntime};
 use crate::mutex::{Condvar, Mutex};
 use crate::panic;
 use crate::sys;
-use crate::timeouts::{Deadline, LAST_WORDS, LOOK_AGAIN, PLAN_OF_MAIN};
+use crate::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN, PLAN_OF_MAIN};
 use crate::wire::message::{self, ToOrigin};
 
 /// The exit status of a node whose control connection closed, as in OTP.
@@ -219,6 +220,13 @@ fn wait_for_main() {
 
 /// Ends this process and everything in its group at once, since the control connection is lost.
 pub(crate) fn connection_lost() -> ! {
+    if descriptors::are_closed() {
+        // A crash may follow, and its exit status says more. Otherwise the origin kills this process, and says why.
+        let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
+        while !deadline.left().is_zero() {
+            std::thread::park_timeout(deadline.left());
+        }
+    }
     let own = rustix::process::getpid();
     if rustix::process::getpgrp() == own {
         // This kills the process itself, too. Without a connection, its status does not matter.

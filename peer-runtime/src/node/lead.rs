@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
 
+use super::descriptors::set_aside;
 use crate::link::blocking::Incoming;
 use crate::mutex::{Condvar, Mutex};
 use crate::timeouts::COME_BACK;
@@ -41,8 +42,8 @@ pub(super) struct Lead {
 impl Lead {
     /// The first follower gets the lead.
     pub(super) fn new(incoming: Incoming) -> io::Result<Self> {
-        let (epoll, connection) = (epoll::create(CreateFlags::CLOEXEC)?, incoming.fd.try_clone()?);
-        let wake = eventfd(1, EventfdFlags::CLOEXEC)?;
+        let (epoll, connection) = (set_aside(epoll::create(CreateFlags::CLOEXEC)?)?, set_aside(&incoming.fd)?);
+        let wake = set_aside(eventfd(1, EventfdFlags::CLOEXEC)?)?;
         epoll::add(&epoll, &wake, EVENT, EventFlags::IN | EventFlags::ET)?;
         epoll::add(&epoll, &connection, EVENT, EventFlags::ONESHOT)?;
         let (is_watched, is_waking, followers, joined) = Default::default();

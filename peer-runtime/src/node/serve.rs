@@ -9,7 +9,7 @@ use std::thread;
 use super::boot::{self, Prepared};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
-use super::{barrier, call, halt};
+use super::{barrier, call, descriptors, halt};
 use crate::link::blocking::Incoming;
 use crate::mailbox::Message;
 #[cfg(feature = "erlang")]
@@ -40,13 +40,18 @@ pub(crate) fn serve_here(prepared: Prepared) -> ! {
 
 /// Serves on new threads beside the caller.
 pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
+    if descriptors::are_closed() {
+        halt::connection_lost();
+    }
     panic::record_panics(PanicOutput::Print);
     sys::at_exit(panic::finish_printing);
     let (node, incoming) = prepared.connect().unwrap_or_else(|error| boot::fail(&error.to_string()));
     let node = runtime::enter(node);
-    if node.spec.is_watched {
+    if node.spec.is_watched
+        && let Some(console) = descriptors::console()
+    {
         // After the standard library's own handlers, if this node runs its main.
-        sys::announce_crashes();
+        sys::announce_crashes(console);
     }
     #[cfg(feature = "erlang")]
     if let Some(otp) = &node.otp {

@@ -56,7 +56,7 @@ pub(crate) fn is_caught(peer: &PeerShared, location: &str, deadline: Deadline) -
 /// without tokio.
 fn ask<'a>(peer: &PeerShared, deadline: Deadline, question: &dyn Fn(u64) -> ToPeer<'a>) -> Vec<u8> {
     let is_rust = peer.is_node() && peer.names_encoding() == Encoding::MessagePack;
-    let may_answer = is_rust && !peer.faults.is_paused() && !peer.process.is_stopped();
+    let may_answer = is_rust && !peer.is_first_edition && !peer.faults.is_paused() && !peer.process.is_stopped();
     if !may_answer || deadline.left().is_zero() {
         return Vec::new();
     }

@@ -34,7 +34,7 @@ use crate::process::{self, SpawnRequest};
 use crate::reason::Reason;
 use crate::sys;
 use crate::wire::message::{BootSpec, Connect, ToPeer};
-use crate::wire::{FRAME_LIMIT, PROTOCOL, message};
+use crate::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
 
 /// The start of a peer: a `'static` future that begins at its first poll. If it is dropped before it completes, the
 /// peer is killed.
@@ -220,6 +220,7 @@ pub(super) async fn begin(
         if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
     let readiness = Readiness::before(options).await?;
     let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
+    let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (shared, ends) = PeerShared::new(Parts {
         name: Arc::clone(name),
         node,
@@ -240,7 +241,11 @@ pub(super) async fn begin(
         WaitBoot::Notify(notify) => (Some(BootWaiter::Notify(notify.clone())), None),
         WaitBoot::No => (None, None),
     };
-    let boot = message::small(&ToPeer::Boot(spec.clone()));
+    let boot = if shared.is_first_edition {
+        first_edition::boot_frame(&spec)
+    } else {
+        message::small(&ToPeer::Boot(spec.clone()))
+    };
     let peer = Arc::clone(&shared);
     control::spawn(control::New { shared, ends, spawned, listener, reservation, spec, boot, waiter, begun, readiness });
     Ok((peer, result))

@@ -21,6 +21,7 @@ use crate::link::tcp::{Caller, Listener};
 use crate::mailbox::Message;
 use crate::owner::PeerEvent;
 use crate::reason::Reason;
+use crate::wire::first_edition;
 use crate::wire::frame::{Item, Stream};
 use crate::wire::message::{self, ToOrigin};
 
@@ -162,6 +163,7 @@ impl FrameReader {
                 },
             }
         };
+        self.context.shared.begins_to_end();
         if why.is_none() {
             self.context.shared.print(Source::Console, self.stream.rest());
         }
@@ -206,6 +208,12 @@ impl FrameReader {
 /// Handles one message. Returns whether it was the last one.
 fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
     let shared = &context.shared;
+    if shared.is_first_edition
+        && let Some((seq, panic)) = first_edition::panic(frame)
+    {
+        shared.answered(seq, CallAnswer::Panic(panic));
+        return Ok(false);
+    }
     let (message, payload) =
         message::decode::<ToOrigin<'_>>(frame).map_err(|fault| Reason::Protocol(fault.to_string()))?;
     match message {

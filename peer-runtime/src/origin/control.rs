@@ -16,6 +16,7 @@ use super::executable::is_no_node;
 use super::faults::KILLED as KILLED_HERE;
 use super::heartbeat::beat;
 use super::leaks;
+use super::post_mortem;
 use super::readiness::Readiness;
 use super::shared::{End, How, PeerShared};
 use crate::cargo;
@@ -30,7 +31,7 @@ use crate::process::{Process, Spawned};
 use crate::reason::Reason;
 use crate::setting;
 use crate::state::PeerState;
-use crate::timeouts::{BOOT, Deadline, EXIT_AFTER_LINK, KILLED, SOON, display};
+use crate::timeouts::{BOOT, Deadline, EXIT_AFTER_LINK, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, SOON, display};
 use crate::wire::message::{self, BootSpec, Connect, ToPeer};
 
 /// How a process may end after a request to stop gracefully, which may be SIGTERM.
@@ -77,6 +78,8 @@ enum Cause {
     Exited(Reason),
     /// The connection ended; with a reason if the peer broke the protocol, or the origin failed.
     Link(Option<Reason>),
+    /// It has crashed and does not end; with the signal, if its handler is running.
+    StuckInCrash(Option<i32>),
     Silent,
     NoNode,
     BootTimeout,
@@ -174,14 +177,10 @@ async fn run(new: New) {
         // A task that panicked has nothing more to read.
         let _ = task.await;
     }
-    control.shared.crash_site.wait().await;
+    let reason =
+        end.failed_stop.as_ref().filter(|(_, limit)| limit.is_none()).map_or(&end.reason, |(reason, _)| reason);
+    post_mortem::examine(&control.shared, reason, spec.is_watched).await;
     upkeep.abort();
-    if end.reason == KILLED_HERE
-        && control.shared.went_down_by_itself(&end.reason)
-        && control.process.ran_out_of_memory()
-    {
-        control.shared.crash_site.ran_out_of_memory();
-    }
     drop(reservation);
     control.finish(end, ended_at);
 }
@@ -214,19 +213,22 @@ impl Control {
                 },
                 reason = self.process.ended() => return Cause::Exited(reason),
                 () = self.shared.faults.killed() => return Cause::Killed,
-                Some(end) = ends.recv() => {
-                    // The peer may have crashed just before the request. That crash must not go unnoticed.
-                    if self.shared.is_exiting()
-                        && let Some(reason) = self.ended_within(EXIT_AFTER_LINK).await
-                        && reason != Reason::Exited(0)
-                    {
-                        return Cause::Exited(reason);
-                    }
-                    return Cause::Asked(end);
-                }
+                Some(end) = ends.recv() => return self.crash_in_progress().await.unwrap_or(Cause::Asked(end)),
                 () = &mut no_node => return Cause::NoNode,
                 () = boot_deadline.passed(), if self.waiter.is_some() => return Cause::BootTimeout,
             }
+        }
+    }
+
+    /// Waits for the end of a peer that crashed just before a request to stop it. That crash must not go unnoticed.
+    async fn crash_in_progress(&self) -> Option<Cause> {
+        if !self.shared.is_exiting() {
+            return None;
+        }
+        let grace = if self.shared.is_crashing() { LOOK_AT_CRASH } else { EXIT_AFTER_LINK };
+        match self.ended_within(grace).await {
+            Some(reason) => (reason != Reason::Exited(0)).then_some(Cause::Exited(reason)),
+            None => self.shared.is_crashing().then(|| Cause::StuckInCrash(self.process.handled_signal())),
         }
     }
 
@@ -245,7 +247,8 @@ impl Control {
             Cause::Exited(reason) => return Ended::by_itself(reason),
             Cause::Link(None) => {
                 // A process closes its descriptors a moment before it has ended.
-                if let Some(reason) = self.ended_unless_killed(EXIT_AFTER_LINK).await {
+                let grace = if self.shared.options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK };
+                if let Some(reason) = self.ended_unless_killed(grace).await {
                     return Ended::by_itself(reason);
                 }
                 // On a busy machine that takes longer, and from another host.
@@ -257,6 +260,11 @@ impl Control {
                 Reason::ConnectionClosed
             }
             Cause::Link(Some(reason)) => reason,
+            Cause::StuckInCrash(signal) => {
+                self.shared.note(&format!("has crashed, and did not end within {}: killed", display(LOOK_AT_CRASH)));
+                let killed = self.kill().await;
+                signal.map(Reason::Killed).or(killed).unwrap_or(KILLED_HERE)
+            }
             Cause::Silent => Reason::Silent,
             Cause::NoNode => Reason::NoNode,
             Cause::BootTimeout => Reason::BootTimeout,

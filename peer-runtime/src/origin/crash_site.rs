@@ -6,7 +6,7 @@ use crate::mutex::Mutex;
 use crate::stacks;
 use crate::threads;
 use crate::timeouts::{Deadline, NAMES};
-use crate::wire::crash::CrashNotice;
+use crate::wire::crash::{CrashNotice, CrashReport};
 
 /// Where a node was when it crashed, as its origin saw it.
 #[derive(Default)]
@@ -17,8 +17,7 @@ enum Site {
     #[default]
     Unknown,
     Looking(oneshot::Receiver<(Option<String>, String)>),
-    /// The place, and what a crash dump has besides.
-    Known(Option<String>, String),
+    Known(CrashReport),
 }
 
 impl CrashSite {
@@ -41,38 +40,48 @@ impl CrashSite {
 
     /// Waits until the place is known.
     pub(super) async fn wait(&self) {
+        if !self.is_looking() {
+            return;
+        }
         let site = std::mem::take(&mut *self.0.lock());
         if let Site::Looking(looking) = site {
             let found = tokio::select! {
                 found = looking => found.ok(),
                 () = Deadline::after(NAMES).passed() => None,
             };
-            *self.0.lock() = found.map_or(Site::Unknown, |(place, details)| Site::Known(place, details));
+            *self.0.lock() = found.map_or(Site::Unknown, |(place, details)| {
+                Site::Known(CrashReport { place, details, is_overflow: false })
+            });
         }
     }
 
-    /// The kernel killed processes when it killed this node.
-    pub(super) fn ran_out_of_memory(&self) {
-        let why = "memory ran out, so the kernel probably killed it".to_owned();
-        *self.0.lock() = Site::Known(Some(why), String::new());
+    pub(super) fn is_known(&self) -> bool {
+        matches!(*self.0.lock(), Site::Known(_))
+    }
+
+    pub(super) fn set(&self, report: CrashReport) {
+        *self.0.lock() = Site::Known(report);
+    }
+
+    /// Sets an explanation in place of a source location.
+    pub(super) fn set_explanation(&self, why: &str) {
+        self.set(CrashReport { place: Some(why.to_owned()), ..CrashReport::default() });
     }
 
     /// Adds the place to `said`, the last words of the node that explain its end.
     pub(super) fn explain(&self, said: Option<String>) -> Option<String> {
-        match (said, &*self.0.lock()) {
+        let Site::Known(report) = &*self.0.lock() else { return said };
+        match (said.or_else(|| report.is_overflow.then(|| "stack overflow".to_owned())), &report.place) {
             // The place of a panic says more than that of the exit after it.
-            (Some(said), Site::Known(Some(site), _)) if !said.starts_with("panicked at ") => {
-                Some(format!("{said}, {site}"))
-            }
-            (None, Site::Known(site, _)) => site.clone(),
-            (said, _) => said,
+            (Some(said), Some(place)) if !said.starts_with("panicked at ") => Some(format!("{said}, {place}")),
+            (said, place) => said.or_else(|| place.clone()),
         }
     }
 
     /// What a crash dump has besides the place.
     pub(super) fn details(&self) -> String {
         match &*self.0.lock() {
-            Site::Known(_, details) => details.clone(),
+            Site::Known(report) => report.details.clone(),
             _ => String::new(),
         }
     }

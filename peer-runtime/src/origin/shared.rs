@@ -29,6 +29,7 @@ use crate::sys;
 use crate::timeouts::{EXIT_AFTER_CLOSE, HALT, display};
 use crate::unexpected_exit::UnexpectedExit;
 use crate::wire::crash::CrashNotice;
+use crate::wire::first_edition;
 use crate::wire::message::{self, ToPeer};
 
 /// The lines of output in an error.
@@ -60,6 +61,8 @@ pub(crate) struct PeerShared {
     pub(super) options: Arc<StartOptions>,
     pub(super) command_line: Arc<[OsString]>,
     pub(super) frame_limit: usize,
+    /// Whether it speaks the [`first_edition`] of the protocol.
+    pub(super) is_first_edition: bool,
     status: Mutex<Status>,
     pub(super) gone: watch::Sender<bool>,
     pub(super) calls: PendingCalls,
@@ -138,11 +141,12 @@ impl PeerShared {
             os_pid: AtomicU32::new(parts.process.pid),
             since: Instant::now(),
             process: parts.process,
+            is_first_edition: parts.options.exec.as_ref().is_some_and(first_edition::is_spoken_by),
             options: parts.options,
             command_line: parts.command_line,
             frame_limit: parts.frame_limit,
             status: Mutex::new(Status { state: PeerState::Booting, awaits_both, ending: false, kept: false }),
-            gone: watch::Sender::new(false),
+            gone: watch::channel(false).0,
             calls: PendingCalls::default(),
             history: History::default(),
             backtraces: Mutex::default(),
@@ -285,7 +289,7 @@ impl PeerShared {
     }
 
     /// Whether it is a program without `ready`, such as a command line tool.
-    fn is_tool(&self) -> bool {
+    pub(super) fn is_tool(&self) -> bool {
         !self.is_node() && self.options.ready.is_none()
     }
 
@@ -393,7 +397,7 @@ impl PeerShared {
     /// Whether its process is ending or has ended, or waits in a crash for its origin. The first call that returns `true`
     /// sets the time of its end.
     pub(crate) fn is_exiting(&self) -> bool {
-        let is_exiting = self.process.is_exiting() || self.crash_site.is_looking();
+        let is_exiting = self.process.is_exiting() || self.is_crashing();
         // Its crash dump takes a while.
         #[cfg(feature = "erlang")]
         let is_exiting = is_exiting || self.erlang.dumps();
@@ -401,6 +405,15 @@ impl PeerShared {
             self.exiting_since.get_or_init(Instant::now);
         }
         is_exiting
+    }
+
+    pub(super) fn is_crashing(&self) -> bool {
+        self.crash_site.is_looking() || self.process.is_crashing()
+    }
+
+    /// Records that its end begins now, although its process may take longer.
+    pub(super) fn begins_to_end(&self) {
+        self.exiting_since.get_or_init(Instant::now);
     }
 
     /// Its stay on a host that its options name.

@@ -65,6 +65,11 @@ impl RemotePanic {
         self.backtrace.as_deref().map_or("", |text| text.as_str())
     }
 
+    /// A panic whose node has sent the backtrace with it.
+    pub(crate) fn with_backtrace(message: String, location: String, backtrace: String) -> Self {
+        Self { message, location, number: None, backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))) }
+    }
+
     /// Makes the first read of the backtrace call `fetch`, with the number of the panic in its node.
     pub(crate) fn fetch_with(
         &mut self,

@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
+use super::crash_watch::CrashWatch;
 use super::memory;
 use crate::ip::HostAddress;
 use crate::mutex::Mutex;
@@ -17,6 +18,7 @@ use crate::options::Signal;
 use crate::reason::Reason;
 use crate::timeouts::{Deadline, KEEPER_ANSWER};
 use crate::tree::{self, Seen};
+use crate::wire::crash::CrashReport;
 use crate::wire::keeper::{Exit, LeakedProcess, ProcessEvent, ProcessRequest};
 use crate::wire::process_tag::ProcessTag;
 
@@ -46,6 +48,10 @@ pub(crate) struct Process {
     is_to_end: AtomicBool,
     exit: watch::Sender<Option<Reason>>,
     keeper_error: OnceLock<String>,
+    /// Set if this process traces it.
+    crash_watch: OnceLock<CrashWatch>,
+    /// On another host: where it crashed.
+    far_crash: OnceLock<CrashReport>,
     /// How many processes the kernel had killed for lack of memory, when this one was spawned.
     killed_before: u64,
     /// On another host: whether the kernel there has killed this one for that.
@@ -59,10 +65,24 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
-        let (exit, gone) = (watch::Sender::new(None), watch::Sender::new(None));
-        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error) = Default::default();
+        let (exit, gone) = (watch::channel(None).0, watch::channel(None).0);
+        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) = Default::default();
         let killed_before = if keeper.is_here() { memory::killed() } else { 0 };
-        Self { tag, pid, keeper, is_to_end, exit, keeper_error, killed_before, ran_out_of_memory, gone, turn, pausing }
+        Self {
+            tag,
+            pid,
+            keeper,
+            is_to_end,
+            exit,
+            keeper_error,
+            crash_watch,
+            far_crash,
+            killed_before,
+            ran_out_of_memory,
+            gone,
+            turn,
+            pausing,
+        }
     }
 
     /// Whether it runs on this machine, so that its pid means something here.
@@ -102,9 +122,45 @@ impl Process {
         self.keeper_error.get().map(String::as_str)
     }
 
+    /// Traces a process that the keeper holds, if the kernel allows that, and continues it.
+    pub(super) fn watch_and_release(&self) {
+        if let Some(watch) = CrashWatch::begin(self.pid) {
+            self.crash_watch.get_or_init(|| watch);
+        }
+        self.keeper.request(self.tag, ProcessRequest::Release);
+    }
+
+    pub(crate) fn is_traced(&self) -> bool {
+        self.crash_watch.get().is_some()
+    }
+
+    /// The signal of a crash whose handler is running.
+    pub(crate) fn handled_signal(&self) -> Option<i32> {
+        self.crash_watch.get()?.handled_signal()
+    }
+
+    /// Whether it has crashed, and has not begun to exit.
+    pub(crate) fn is_crashing(&self) -> bool {
+        self.handled_signal().is_some() || (self.is_here() && tree::is_dumping_core(self.pid))
+    }
+
+    /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).
+    pub(crate) async fn crash_report(&self, reason: &Reason) -> Option<CrashReport> {
+        match self.crash_watch.get() {
+            Some(watch) => watch.report(reason).await,
+            None => self.far_crash.get().cloned(),
+        }
+    }
+
+    /// Records what its host reports about that.
+    pub(crate) fn crashed_on_host(&self, report: CrashReport) {
+        self.far_crash.get_or_init(|| report);
+    }
+
     /// Whether a signal has stopped it.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.is_here() && Seen::read(self.pid).is_some_and(|process| process.is_stopped())
+        self.crash_watch.get().is_some_and(CrashWatch::is_stopped)
+            || self.is_here() && Seen::read(self.pid).is_some_and(|process| process.is_stopped())
     }
 
     /// Whether the origin has requested to kill it.

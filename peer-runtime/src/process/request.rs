@@ -79,6 +79,7 @@ impl SpawnRequest {
             env,
             directory_matters: self.current_dir.is_some(),
             is_guard: false,
+            is_held: false,
         }
     }
 }

@@ -274,6 +274,8 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
+        // A control connection may have closed a moment ago.
+        io_thread::arrived().await;
         for peer in self.0.peers.linked() {
             // Records the time of those that are ending already.
             let _ = peer.is_exiting();

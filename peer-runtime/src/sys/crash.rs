@@ -1,12 +1,14 @@
 //! The last words of a node that crashes.
 //!
-//! It writes where it is, and waits until its origin has copied its stack. Then it dies as usual.
+//! It writes where it is, and waits until its origin has copied its stack. Then it dies as usual. If the server has
+//! closed the descriptor for that, it dies at once: the origin gets the exit status from the keeper in any case.
 //!
 //! In a node that has no `main`, this also reports stack overflows. The standard library installs its own handler when it
 //! calls `main`. A node that serves before `main` would die of SIGSEGV without a message.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 
@@ -28,16 +30,18 @@ thread_local! {
 static INSTALLED: AtomicBool = AtomicBool::new(false);
 
 /// Signals by which a process ends itself.
-const SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
+pub(crate) const CRASH_SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
 
 /// The exit status of a process whose main panicked. Its output says where.
 const PANICKED: c_int = 101;
 
 /// The action for each of these signals before this handler was installed.
-static PREVIOUS: [OnceLock<libc::sigaction>; SIGNALS.len()] = [const { OnceLock::new() }; SIGNALS.len()];
+static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] = [const { OnceLock::new() }; CRASH_SIGNALS.len()];
 
 /// The process at which the origin looks when it crashes: this one, and no child that it forks.
 static WATCHED: AtomicI32 = AtomicI32::new(0);
+/// A copy of the console, which a redirection of standard error does not affect, and its inode.
+static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
 /// 1 when the origin has copied the stack.
 static IS_SEEN: AtomicU32 = AtomicU32::new(0);
 /// The value of [`WATCHED`] while a thread waits for that.
@@ -45,7 +49,7 @@ const ANNOUNCED: i32 = -1;
 
 /// Installs the handler for the first `count` signals.
 fn install(count: usize) {
-    for (signal, previous) in SIGNALS.iter().zip(&PREVIOUS).take(count) {
+    for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
         previous.get_or_init(|| {
             // SAFETY: the actions are zeroed, which is valid for them, and the handler only does what a signal handler may
             // do.
@@ -70,7 +74,7 @@ pub(crate) fn report_stack_overflow() {
 /// Handles every signal that is a crash.
 #[cfg(feature = "erlang")]
 pub(crate) fn catch_crashes() {
-    install(SIGNALS.len());
+    install(CRASH_SIGNALS.len());
 }
 
 /// The stack of the handler on one thread, disabled when the thread ends.
@@ -130,7 +134,7 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
             libc::abort();
         }
         // Restores the previous action. When this returns, the same fault occurs again.
-        let at = SIGNALS.iter().position(|number| *number == signal);
+        let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
         if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
             libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
         }
@@ -174,6 +178,7 @@ pub(super) fn registers(_: &libc::ucontext_t) -> [u64; 3] {
 
 /// Has the origin look at this process, once, before the process ends. `registers` are those at the fault.
 fn announce(registers: [u64; 3]) {
+    let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
     // SAFETY: takes nothing, and cannot fail.
     let pid = unsafe { libc::getpid() };
     let is_first = match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
@@ -189,7 +194,7 @@ fn announce(registers: [u64; 3]) {
         unsafe {
             if is_first {
                 // The origin may have read the last line in two parts, and missed it.
-                libc::write(2, line.bytes().as_ptr().cast(), line.bytes().len());
+                libc::write(console.as_raw_fd(), line.bytes().as_ptr().cast(), line.bytes().len());
             }
             libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAIT, 0, &raw const again);
         }
@@ -207,8 +212,10 @@ pub(crate) fn crash_is_seen() {
 }
 
 /// Has the origin look at this process when it crashes or exits with an error.
-pub(crate) fn announce_crashes() {
-    install(SIGNALS.len());
+pub(crate) fn announce_crashes(console: BorrowedFd<'static>) {
+    let inode = inode(&console);
+    CONSOLE.get_or_init(|| (console, inode));
+    install(CRASH_SIGNALS.len());
     WATCHED.store(std::process::id().cast_signed(), Ordering::Relaxed);
     super::at_exit_with(announce_exit);
 }
@@ -218,8 +225,17 @@ pub(crate) fn expect_exit() {
     WATCHED.store(0, Ordering::Relaxed);
 }
 
+/// Whether the place of the `exit` call explains this status.
+pub(crate) fn has_exit_site(status: c_int) -> bool {
+    status != 0 && status != PANICKED
+}
+
+fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
+    Some(rustix::fs::fstat(fd).ok()?.st_ino)
+}
+
 extern "C" fn announce_exit(status: c_int, _: *mut c_void) {
-    if status != 0 && status != PANICKED {
+    if has_exit_site(status) {
         announce(registers(&own_context()));
     }
 }

@@ -6,6 +6,8 @@
 use std::fmt::Write;
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 /// Begins the line. Programs do not print its first character.
 const MARK: &str = "\x1epeer looks at ";
 
@@ -14,6 +16,16 @@ const MARK: &str = "\x1epeer looks at ";
 pub(crate) struct CrashNotice {
     /// The registers at the fault, in the order that `sys` documents.
     pub(crate) registers: [u64; 3],
+}
+
+/// Where a process was when it crashed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CrashReport {
+    /// The user's source location, or another explanation.
+    pub(crate) place: Option<String>,
+    /// What a crash dump has besides.
+    pub(crate) details: String,
+    pub(crate) is_overflow: bool,
 }
 
 /// A text of limited size, since a signal handler may not allocate.

@@ -40,6 +40,8 @@ pub(crate) enum ProcessRequest {
     Pause { turn: u32 },
     /// Continues what was paused; answered with `Paused`.
     Resume { turn: u32 },
+    /// Continues a process that is held since its spawn.
+    Release,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -56,6 +58,8 @@ pub(crate) struct Spawn {
     pub(crate) directory_matters: bool,
     /// On SIGTERM, the process removes what it has created elsewhere. The keeper lets it finish before it ends.
     pub(crate) is_guard: bool,
+    /// The keeper stops the process at once. The origin begins to trace it, and then continues it.
+    pub(crate) is_held: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::crash::CrashReport;
 use super::keeper::{ProcessEvent, ProcessRequest};
 
 /// The argument that makes a process a relay.
@@ -113,6 +114,11 @@ pub(crate) enum FromRelay {
     Written {
         number: u64,
         outcome: Result<(), String>,
+    },
+    /// Where the process crashed. Comes between its `Exited` and its `Gone`.
+    Crashed {
+        process: u64,
+        report: CrashReport,
     },
     /// The kernel has killed the process for lack of memory. Comes before its `Exited`.
     OutOfMemory {

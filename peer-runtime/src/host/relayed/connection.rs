@@ -289,6 +289,11 @@ impl HostConnection {
                 self.trunk.close_window(PipeId { process: number, pipe: Pipe::Input });
                 self.files.is_written(number, outcome);
             }
+            FromRelay::Crashed { process, report } => {
+                if let Some(process) = self.running(process) {
+                    process.crashed_on_host(report);
+                }
+            }
             FromRelay::OutOfMemory { process } => {
                 if let Some(process) = self.running(process) {
                     process.host_ran_out_of_memory();

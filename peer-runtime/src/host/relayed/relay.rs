@@ -171,6 +171,8 @@ impl Relay {
             ToRelay::Process { process: id, request } => {
                 let Some(process) = self.processes.lock().get(&id).cloned() else { return };
                 match request {
+                    // The relay holds and releases its processes itself.
+                    ProcessRequest::Release => {}
                     ProcessRequest::Kill => process.kill(),
                     ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
                     ProcessRequest::Pause { turn } => self.change(id, turn, async move { process.pause().await }),
@@ -202,7 +204,7 @@ impl Relay {
     async fn spawn(self: Arc<Self>, id: u64, spawn: FarSpawn) {
         let name = spawn.name.clone();
         let spawned = match request(spawn) {
-            Ok(request) => process::spawn(request, name.as_deref()).await,
+            Ok(request) => process::spawn_relayed(request, name.as_deref()).await,
             Err(error) => Err(error),
         };
         let Spawned { process, stdin, frames, console } = match spawned {
@@ -227,6 +229,9 @@ impl Relay {
         }
         let failed = process.keeper_error().map(|error| ProcessEvent::KeeperFailed(error.to_owned()));
         self.report(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
+        if let Some(report) = process.crash_report(&process.ended().await).await {
+            self.trunk.control(FromRelay::Crashed { process: id, report });
+        }
         let leaked = process.gone().await;
         self.processes.lock().remove(&id);
         // All output comes before the last event. This fails if it has all been sent.

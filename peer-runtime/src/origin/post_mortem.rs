@@ -1,0 +1,32 @@
+//! Explains the end of a peer beyond its exit status.
+
+use super::faults::KILLED;
+use super::shared::PeerShared;
+use crate::reason::Reason;
+
+const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
+const CLOSED: &str =
+    "the process ran on; a server that closes descriptors that it did not open must start as a `program`";
+const UNHANDLED: &str =
+    "no crash handler ran, as after a stack overflow in a spawned thread; PEER_TRACE=1 shows the line";
+
+/// Finds out what can be known about a peer that is gone. `is_watched` says that it would have announced a crash.
+pub(super) async fn examine(shared: &PeerShared, reason: &Reason, is_watched: bool) {
+    let site = &shared.crash_site;
+    site.wait().await;
+    // The exit status of a tool is a result, and not worth reading debug information.
+    let is_result = shared.is_tool() && matches!(reason, Reason::Exited(_));
+    if site.is_known() || is_result || !shared.went_down_by_itself(reason) {
+        return;
+    }
+    let is_rust_node = shared.is_node() && !shared.options.is_erlang();
+    match (shared.process.crash_report(reason).await, reason, &shared.options.exec) {
+        (Some(report), ..) => site.set(report),
+        (_, &KILLED, _) if shared.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
+        (_, Reason::ConnectionClosed, Some(exec)) if is_rust_node && exec.launcher().is_none() => {
+            site.set_explanation(CLOSED)
+        }
+        (_, Reason::Killed(libc::SIGSEGV), None) if is_rust_node && is_watched => site.set_explanation(UNHANDLED),
+        _ => {}
+    }
+}
