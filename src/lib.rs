@@ -92,7 +92,7 @@
 //! - `harness` (default): everything except `junit`, `stacks`, `hosts` and `erlang`, with [`main!`]. It includes `test`.
 //! - `test`: tests under stock libtest and nextest. Use it with `default-features = false`.
 //! - `node`: an executable that can be a node, without any test harness. It contains [`node`], [`remote`], mailboxes
-//!   and barriers: `peer = { version = "0.1", default-features = false, features = ["node"] }`.
+//!   and barriers: `peer = { path = "../peer", default-features = false, features = ["node"] }`.
 //! - `junit`: the flag `--junit PATH` of [`main!`].
 //! - `stacks` (default): reports name the line at which a node hangs or crashes.
 //! - `hosts`: nodes on other hosts, with the option [`on`](StartOptions::on).

@@ -4,9 +4,6 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::source::{Source, Violations, files, root};
 
-/// The address under which the book links to files that are not its pages.
-const REPOSITORY: &str = "https://github.com/peer-rs/peer/blob/main/";
-
 const PAGES: &str = "docs/src/";
 
 /// Finds links to files or headings that do not exist.
@@ -15,11 +12,10 @@ pub(crate) fn broken_links() -> Violations {
     for page in files("md") {
         for (line, link) in links(&page.text) {
             let (path, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = match path.strip_prefix(REPOSITORY) {
-                Some(path) => path.to_owned(),
-                None if path.contains(':') => continue,
-                None if path.is_empty() => page.path.clone(),
-                None => beside(&page.path, path),
+            let target = match path {
+                _ if path.contains(':') => continue,
+                "" => page.path.clone(),
+                _ => beside(&page.path, path),
             };
             if !root().join(&target).exists() {
                 violations.add(&page.path, line, format_args!("`{target}` does not exist"), "mend the link");
@@ -28,8 +24,8 @@ pub(crate) fn broken_links() -> Violations {
             {
                 violations.add(&page.path, line, format_args!("`{target}` has no heading #{heading}"), "mend the link");
             }
-            if page.path.starts_with(PAGES) && !path.contains(':') && !target.starts_with(PAGES) {
-                let remedy = format_args!("link to {REPOSITORY}{target}");
+            if page.path.starts_with(PAGES) && !target.starts_with(PAGES) {
+                let remedy = "name the file without a link";
                 violations.add(&page.path, line, format_args!("`{target}` is not in the book"), remedy);
             }
         }
