@@ -251,8 +251,8 @@ impl Control {
                 if let Some(reason) = self.ended_unless_killed(grace).await {
                     return Ended::by_itself(reason);
                 }
-                // On a busy machine that takes longer, and from another host.
-                if (self.shared.is_exiting() || !self.process.is_here())
+                // On a busy machine that takes longer, and from another host. Erlang ends its applications first.
+                if (self.shared.is_exiting() || !self.process.is_here() || self.shared.options.is_erlang())
                     && let Some(reason) = self.ended_unless_killed(KILLED).await
                 {
                     return Ended::by_itself(reason);
@@ -440,7 +440,7 @@ impl Control {
 
     fn boot_error(&self, reason: &Reason, timeout: Duration) -> Error {
         let shared = &self.shared;
-        let has_exec = shared.options.exec.is_some();
+        let has_exec = shared.options.exec.is_some() && !shared.options.is_erlang();
         let phase = match self.readiness.as_ref().filter(|_| !shared.is_node() || shared.hello.get().is_some()) {
             Some(readiness) => readiness.phase(),
             #[cfg(feature = "erlang")]
