@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::wire::first_edition;
 use crate::codec::Encoding;
 use crate::wire::message::{self, ToOrigin, ToPeer};
 
@@ -34,6 +35,7 @@ macro_rules! check {
 
 /// Checks the decoders of messages. The input is the content of a frame.
 pub fn messages(input: &[u8]) -> bool {
+    drop(first_edition::panic(input));
     let to_peer = check!(ToPeer<'_>, input);
     let to_origin = check!(ToOrigin<'_>, input);
     if let Some((ToPeer::Boot(spec), _)) = &to_peer {

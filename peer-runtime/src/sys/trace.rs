@@ -63,13 +63,14 @@ pub(crate) fn interrupt<T>(thread: &JoinHandle<T>) {
 }
 
 impl Stop {
-    /// The address of the fault that raised the signal; `None` if a process has sent the signal.
+    /// The address of the fault that raised the signal; `None` if a process has sent the signal, or the kernel names no
+    /// address, as when a handler finds no room on the stack.
     pub(crate) fn fault_address(&self) -> Option<u64> {
         // SAFETY: zeroes are a valid `siginfo_t`, which the kernel fills in.
         unsafe {
             let mut info: libc::siginfo_t = zeroed();
             let is_read = request(libc::PTRACE_GETSIGINFO, self.tid, 0, (&raw mut info).expose_provenance());
-            (is_read && info.si_code > 0).then(|| info.si_addr() as u64)
+            (is_read && (1..libc::SI_KERNEL).contains(&info.si_code)).then(|| info.si_addr() as u64)
         }
     }
 
