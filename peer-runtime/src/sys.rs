@@ -24,6 +24,8 @@ mod signals;
 mod start;
 #[cfg(feature = "stacks")]
 mod tcp_info;
+#[cfg(feature = "harness")]
+mod terminate;
 #[cfg(feature = "stacks")]
 mod trace;
 mod waker;
@@ -48,6 +50,8 @@ pub(crate) use signals::{SignalFd, block_signals, close_from, handles, next_ende
 pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};
 #[cfg(feature = "stacks")]
 pub(crate) use tcp_info::tcp_silence;
+#[cfg(feature = "harness")]
+pub(crate) use terminate::{defer_signals, die_of};
 #[cfg(feature = "stacks")]
 pub(crate) use trace::{Stop, StopCause, interrupt, next_stop, seize};
 pub(crate) use waker::poll_observed;
