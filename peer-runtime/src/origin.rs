@@ -43,8 +43,6 @@ pub use erlang::Eval;
 #[cfg(feature = "harness")]
 pub(crate) use footprint::Footprint;
 pub(crate) use handle::{Adopter, AfterRestart, Handle};
-#[cfg(feature = "harness")]
-pub(crate) use history::Activity;
 pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line_wait::{LinePattern, LineWait};

@@ -10,7 +10,7 @@ use crate::support::{Folder, Ran, command, run, says};
 /// Runs a test of `cases.rs`, and writes bundles to `directory`.
 fn case(exe: PathBuf, name: &str, directory: &Path) -> Ran {
     let mut command = command(exe);
-    run(command.args(["--include-ignored", "--exact", name]).env("PEER_DUMP_DIR", directory))
+    run(command.args(["--include-ignored", "--exact", name]).env("PEER_DUMP_DIR", directory).env_remove("CI"))
 }
 
 fn entries(directory: &Path) -> Vec<String> {
@@ -37,7 +37,8 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
 
         // The two nodes that ended by themselves, and no other.
         let files = entries(bundle);
-        let [first, second, "index.html", "report.txt"] = &files.iter().map(String::as_str).collect::<Vec<_>>()[..]
+        let [first, second, "index.html", "report.txt", "summary.json", "timeline.jsonl"] =
+            &files.iter().map(String::as_str).collect::<Vec<_>>()[..]
         else {
             panic!("{files:?}");
         };
@@ -54,7 +55,7 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
         let data = page.split_once("id=\"data\">").unwrap().1.split_once("</script>").unwrap().0;
         let data: serde_json::Value = serde_json::from_str(data).unwrap();
         assert_eq!(data["name"], "cases::is_taken_down_by_a_peer");
-        assert_eq!(data["activities"][0]["text"], "booted");
+        says(&page, &[r#""text":"booted""#]);
         says(
             fs::read_to_string(run.join("index.html")).unwrap(),
             &["cases-is_taken_down_by_a_peer/index.html\"", "a node went down"],
@@ -85,8 +86,9 @@ fn a_junit_report_links_the_page() {
     let (dumps, report) = (folder.path("dumps"), folder.path("new/directory/junit.xml"));
     let mut command = command(executable("suite_main"));
     command.args(["--ignored", "--exact", "cases::fails_by_assertion", "--junit"]).arg(&report);
-    // A summary that cannot be written changes nothing.
-    run(command.env("PEER_DUMP_DIR", &dumps).env("GITHUB_STEP_SUMMARY", "")).failed();
+    run(command.env("PEER_DUMP_DIR", &dumps).env("GITHUB_STEP_SUMMARY", "/dev/null/summary"))
+        .failed()
+        .says(&["cannot write the job summary `/dev/null/summary`"]);
     let report = fs::read_to_string(report).unwrap();
     let page = report.split_once("[[ATTACHMENT|").unwrap().1.split_once("]]").unwrap().0;
     assert!(Path::new(page).is_file(), "{page}");
@@ -102,7 +104,10 @@ fn the_summary_of_a_github_job_lists_failed_tests() {
         run(command.env("PEER_DUMP_DIR", folder.path("dumps"))).failed();
     }
     let summary = fs::read_to_string(summary).unwrap();
-    says(&summary, &["- **cases::fails_by_assertion** failed: ", "- **cases::fails_at_question_mark** failed: "]);
+    says(
+        &summary,
+        &["- `cases::fails_by_assertion` in `peer::suite_main` **failed**: ", "- `cases::fails_at_question_mark` in "],
+    );
     assert_eq!(summary.lines().count(), 2, "{summary}");
 }
 
@@ -133,4 +138,22 @@ fn a_bundle_that_cannot_be_written_changes_no_verdict() {
     fs::write(folder.path("dumps"), "a file").unwrap();
     let ran = case(executable("suite_main"), "cases::fails_by_assertion", &folder.path("dumps")).failed();
     ran.says(&["cases::fails_by_assertion ... FAILED\n", "cannot write its bundle to `", "/dumps`: File exists"]);
+}
+
+#[test]
+fn the_directory_is_read_as_people_type_it() {
+    // A target directory without any file of cargo.
+    let folder = Folder::new();
+    let [exe, outside] = ["out/debug/deps/suite-0123456789abcdef", "suite"].map(|path| folder.path(path));
+    run(command("install").arg("-D").arg(executable("suite_main")).arg(&exe)).passed();
+    fs::hard_link(&exe, &outside).unwrap();
+    let with =
+        |exe: &PathBuf, value: &str| case(exe.clone(), "cases::fails_by_assertion", value.as_ref()).failed().text();
+    for (value, directory) in [("target/dumps", "dumps"), ("./target/a", "a"), ("b", "b"), ("on", "peer-dumps")] {
+        says(with(&exe, value), &[&format!("/out/{directory}/2")]);
+    }
+    for value in ["", "off", "0", "False"] {
+        assert!(!with(&exe, value).contains(" bundle: "), "{value}");
+    }
+    says(with(&outside, "on"), &["no bundle: this executable is outside cargo's target directory; set PEER_DUMP_DIR"]);
 }

@@ -1,43 +1,80 @@
 //! The directory of a run. All test executables that one `cargo test` starts share it, and make it when it is missing.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use super::page;
+use crate::cargo;
+use crate::name;
 use crate::process;
 use crate::secure_dir;
+use crate::setting;
 use crate::timeouts::BUNDLES_KEPT;
 use crate::tree::Seen;
 
 /// How many runs keep their bundles.
 const KEPT: usize = 10;
 
-/// Finds or makes the directory of this run in `parent`. Making it removes old runs.
-pub(super) fn directory(parent: &Path) -> io::Result<PathBuf> {
+/// Names another directory than `peer-dumps`. A relative path is in cargo's target directory. An empty value turns
+/// bundles off, as `off` does.
+pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
+
+/// The name of the directory of this run.
+pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = process::runner().unwrap_or_else(std::process::id);
     // Artifacts of GitHub cannot have colons in their names.
-    let time = humantime::format_rfc3339_seconds(started(runner)).to_string().replace(':', ".");
-    let run = parent.join(format!("{time}-{runner}"));
+    format!("{}-{runner}", humantime::format_rfc3339_seconds(started(runner))).replace(':', ".")
+});
+
+pub(crate) fn is_wanted() -> bool {
+    std::env::var_os(DIRECTORY).is_none() || setting::is_on(DIRECTORY)
+}
+
+/// The directory of all runs. `None` if cargo did not build this executable, and no directory is named.
+pub(super) fn parent() -> Option<PathBuf> {
+    let chosen = setting::text(DIRECTORY).filter(|text| setting::switch(text).is_err()).map(PathBuf::from);
+    let Some(target) = cargo::output_dir() else { return std::path::absolute(chosen?).ok() };
+    let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
+    Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
+}
+
+/// Finds or makes the directory of this run. Making it removes old runs.
+pub(super) fn create() -> io::Result<PathBuf> {
+    let parent = parent().ok_or(io::ErrorKind::NotFound)?;
+    let run = parent.join(&*NAME);
     if !run.exists() {
-        fs::create_dir_all(parent)?;
-        remove_old(parent)?;
+        fs::create_dir_all(&parent)?;
+        remove_old(&parent)?;
     }
-    match secure_dir::create(&run) {
+    // A job may run its tests in a container, and upload as another user.
+    let created = if setting::is_on("CI") { fs::create_dir(&run) } else { secure_dir::create(&run) };
+    match created {
         // Some file systems show other permissions than those that were set.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => Ok(run),
         created => created.map(|()| run),
     }
 }
 
-/// Adds an entry to a list. A new list begins with `head`.
-pub(super) fn append(list: &Path, head: &str, entry: &str) -> io::Result<()> {
-    // One write each, because other tests write the same file.
-    match OpenOptions::new().append(true).create_new(true).open(list) {
-        Ok(mut new) => new.write_all((head.to_owned() + entry).as_bytes()),
-        Err(_) => OpenOptions::new().append(true).open(list)?.write_all(entry.as_bytes()),
+/// The name of this executable. With that of its package, as nextest does, because many packages have a `tests/it.rs`.
+pub(crate) fn executable() -> String {
+    let name = name::of_program(&name::own_path());
+    let package = std::env::var("CARGO_PKG_NAME").ok().filter(|package| package.replace('-', "_") != name);
+    package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
+}
+
+/// Makes the directory `name`, or, for another round of the same test, `name-2` and so on.
+pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
+    let mut path = parent.join(name);
+    for n in 2_u32.. {
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => path = parent.join(format!("{name}-{n}")),
+            made => return made.map(|()| path),
+        }
     }
+    Err(io::ErrorKind::AlreadyExists.into())
 }
 
 /// When a process started, in whole seconds. Each process of a run gets the same result.
@@ -67,7 +104,7 @@ fn remove_old(parent: &Path) -> io::Result<()> {
 }
 
 /// The time in a name such as `2026-03-31T09.30.00Z-4711`. Returns `None` for a directory that is no run.
-fn time_of(name: &str) -> Option<SystemTime> {
+pub(super) fn time_of(name: &str) -> Option<SystemTime> {
     let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
     pid.parse::<u32>().ok()?;
     humantime::parse_rfc3339(&time.replace('.', ":")).ok()

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::wire::first_edition;
 use crate::codec::Encoding;
+use crate::wire::first_edition;
 use crate::wire::message::{self, ToOrigin, ToPeer};
 
 /// A macro, because messages borrow from bytes with different lifetimes.

@@ -136,6 +136,8 @@ pub(crate) enum Event {
     Noted { name: String, note: Note },
     /// The first interrupt.
     Interrupted,
+    /// An attempt of a test failed, and another one follows. Holds only this attempt, with all its evidence.
+    Retried(Box<Finished>),
     /// A round of a test has a result, or a hook did not pass.
     UnitFinished(Box<Finished>),
     /// The last event of a run.

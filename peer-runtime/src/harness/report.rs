@@ -14,6 +14,8 @@ mod json;
 mod junit;
 mod libtest;
 #[cfg(feature = "harness")]
+mod libtest_json;
+#[cfg(feature = "harness")]
 mod message;
 #[cfg(feature = "harness")]
 mod nextest;
@@ -29,9 +31,9 @@ mod reporter;
 mod running;
 #[cfg(feature = "harness")]
 mod settings;
-mod skips;
 #[cfg(feature = "harness")]
 mod terminal;
+mod uncaptured;
 
 #[cfg(feature = "harness")]
 pub(crate) use exit_guard::ExitGuard;

@@ -20,6 +20,9 @@ use crate::panic::{self, PanicOutput};
 use crate::scope;
 use crate::slots;
 
+#[cfg(feature = "harness")]
+mod termination;
+
 /// The mistakes in the declarations of this executable, in a sentence each.
 static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
 
@@ -57,15 +60,24 @@ pub fn run_test(module: &str, name: &str) {
         factor: settings.factor.unwrap_or(1.0),
         ..Options::default()
     };
-    end(test, run_and_report(&plan, options, &mut reporter));
+    #[cfg(feature = "harness")]
+    let deciding = termination::guarded(|cancel| run_and_report(&plan, options, cancel, &mut reporter));
+    #[cfg(not(feature = "harness"))]
+    let deciding = run_and_report(&plan, options, &Cancel::default(), &mut reporter);
+    end(test, deciding);
 }
 
 /// Runs the plan and prints its events. Returns the result that decides the verdict.
-fn run_and_report(plan: &Branch, options: Options, reporter: &mut Libtest) -> Result<Option<Deciding>, String> {
+fn run_and_report(
+    plan: &Branch,
+    options: Options,
+    cancel: &Cancel,
+    reporter: &mut Libtest,
+) -> Result<Option<Deciding>, String> {
     let (sink, events) = events();
     thread::scope(|threads| {
         let mut deciding: Option<Deciding> = None;
-        let run = move || run::run(plan, options, &Cancel::default(), &sink);
+        let run = move || run::run(plan, options, cancel, &sink);
         let scheduler = thread::Builder::new().name("scheduler".to_owned()).spawn_scoped(threads, run);
         let scheduler = scheduler.map_err(|error| format!("cannot start a thread for the test: {error}"))?;
         // Reports run on this thread, because libtest captures its output.

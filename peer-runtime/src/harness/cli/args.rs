@@ -17,7 +17,12 @@ use crate::name;
 use crate::setting;
 use crate::slots;
 
-const FORMATS: &[(&str, Format)] = &[("pretty", Format::Pretty), ("terse", Format::Terse), ("json", Format::Json)];
+const FORMATS: &[(&str, Format)] = &[
+    ("pretty", Format::Pretty),
+    ("terse", Format::Terse),
+    ("json", Format::Json),
+    ("libtest-json", Format::LibtestJson),
+];
 
 const COLORS: &[(&str, ColorSetting)] =
     &[("auto", ColorSetting::Auto), ("always", ColorSetting::Always), ("never", ColorSetting::Never)];

@@ -1,12 +1,14 @@
 //! Interrupts the run on SIGINT and SIGTERM.
 
 use std::io;
+use std::time::Instant;
 
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::harness::run::Cancel;
 use crate::io_thread;
 use crate::sys;
+use crate::timeouts::SAME_INTERRUPT;
 
 /// The exit status after a second interrupt. Shells use it for a command that SIGINT killed.
 const INTERRUPTED_AGAIN: i32 = 130;
@@ -17,15 +19,17 @@ pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let cancel = cancel.clone();
     io_thread::spawn(async move {
+        let mut first: Option<Instant> = None;
         loop {
             tokio::select! {
                 _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
+                _ = terminate.recv() => if first.is_some_and(|first| first.elapsed() < SAME_INTERRUPT) { continue },
             }
             if cancel.is_interrupted() {
                 // The keeper ends everything below this process.
                 sys::exit_now(INTERRUPTED_AGAIN);
             }
+            first = Some(Instant::now());
             cancel.interrupt();
         }
     });

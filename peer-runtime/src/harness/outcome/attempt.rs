@@ -31,14 +31,30 @@ pub(crate) struct AttemptOutcome {
     pub(crate) later: Vec<(String, Fault)>,
     /// The reason of a `peer::skip` that had no effect, because a spawned task or thread called it.
     pub(crate) lost_skip: Option<String>,
+    /// When the body failed.
+    pub(crate) failed_at: Option<Instant>,
+    /// The files of the nodes, as they were at the failure.
+    #[cfg(feature = "harness")]
+    pub(crate) files: Option<crate::bundle::Files>,
 }
 
 impl AttemptOutcome {
+    /// Copies the files of the nodes for the bundle. Only the first call counts.
+    #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
+    pub(crate) fn keep_files(&mut self, scope: &Scope) {
+        #[cfg(feature = "harness")]
+        if self.files.is_none() && crate::bundle::is_wanted() && !self.fault.as_ref().is_some_and(Fault::is_skip) {
+            let nodes: Vec<_> = scope.and_outer().flat_map(Scope::peers).map(|peer| peer.footprint()).collect();
+            let groups = scope.outer().iter().filter_map(Scope::directory);
+            self.files = Some(crate::bundle::Files::copy(scope.directory(), groups, &nodes));
+        }
+    }
+
     /// Finds the first cause of the fault, from the peers and the output. Weaker evidence becomes comments.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Some(fault) = &self.fault else { return };
         let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), fault, failed_at);
-        self.first_cause = cause;
+        (self.first_cause, self.failed_at) = (cause, Some(failed_at));
         self.comments.extend(notes);
     }
 

@@ -1,16 +1,23 @@
-//! Turns a failure into its bundle.
+//! Turns each failed attempt into a bundle, and lists all results in the index of the run.
 
+mod summary;
+mod timeline;
+
+use std::collections::HashMap;
 use std::path::PathBuf;
 
-use super::json;
-use super::render::nodes::{PastActivity, local, seconds};
+use self::summary::Summary;
+use self::timeline::Timeline;
+use super::render::nodes::{local, seconds};
 use super::render::palette::Palette;
-use super::render::result::Rendered;
-use crate::bundle::Bundle;
+use super::render::result::{Rendered, skip_reason};
+use super::{json, plain};
+use crate::bundle::{self, Bundle, Core, github, index};
 use crate::harness::event::Finished;
-use crate::harness::outcome::{Peers, Verdict};
-use crate::origin::{Activity, Description, Snapshot};
+use crate::harness::outcome::AttemptOutcome;
+use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
+use crate::setting;
 use crate::truncate;
 
 /// How much output a bundle has at most, in bytes: the newest lines.
@@ -18,40 +25,78 @@ const OUTPUT: usize = 4 << 20;
 /// The longest headline in a list of failed tests, in bytes.
 const HEADLINE: usize = 500;
 
-/// Renders a result. If the test or hook failed, also writes its bundle, and adds the page to the report.
-pub(super) fn rendered(finished: &Finished) -> Rendered<'_> {
-    let mut result = Rendered::of(finished);
-    if finished.verdict.fails() && finished.verdict != Verdict::Interrupted {
-        let output = result.details.output;
-        (result.details.output, result.details.repeats) = (newest(output), true);
-        result.details.activities = finished.attempts.last().map(|last| activities(&last.peers)).unwrap_or_default();
-        let written = write(&result);
-        (result.details.output, result.details.repeats) = (output, false);
-        result.details.activities.clear();
-        match written {
-            Ok(page) => result.details.bundle = page,
-            Err(error) => result.details.comments.push(error),
-        }
-    }
-    result
+/// Writes the bundles of a run.
+#[derive(Default)]
+pub(super) struct Bundles {
+    /// The pages of the failed attempts of each test that is being retried.
+    retried: HashMap<String, Vec<Option<PathBuf>>>,
 }
 
-/// What the peers did during the attempt, in the order in which it began.
-fn activities(Peers { since, own, of_groups, .. }: &Peers) -> Vec<PastActivity> {
-    let Some(since) = *since else { return Vec::new() };
-    let of_node = |peer: &Snapshot| {
-        let node = peer.name().to_owned();
-        peer.activities(since).into_iter().map(move |activity| (node.clone(), activity))
+impl Bundles {
+    /// Writes the bundle of an attempt that another one follows.
+    pub(super) fn retried(&mut self, finished: &Finished) {
+        let pages = self.retried.entry(finished.name.clone()).or_default();
+        let mut result = Rendered { attempt: pages.len() + 1, ..Rendered::of(finished) };
+        plain::problems(&record(&mut result, true));
+        pages.push(result.details.bundle);
+    }
+
+    /// Renders a result with the pages of its attempts. If the last one failed, writes its bundle first.
+    pub(super) fn rendered<'a>(&mut self, finished: &'a Finished) -> Rendered<'a> {
+        let mut result = Rendered::of(finished);
+        let pages = self.retried.remove(&finished.name).unwrap_or_default();
+        result.earlier.iter_mut().zip(pages).for_each(|(earlier, page)| earlier.bundle = page);
+        let problems = record(&mut result, false);
+        if finished.verdict.fails() {
+            result.details.comments.extend(problems);
+        } else {
+            plain::problems(&problems);
+        }
+        result
+    }
+}
+
+/// Writes the bundle of a failure, and lists the attempt. Returns what could not be written.
+fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
+    let (finished, mut problems) = (result.finished, Vec::new());
+    let fails = finished.verdict.fails();
+    // Libtest and nextest do not show us their ignored tests, so no runner lists them.
+    let is_ignored = finished.attempts.is_empty() && finished.test.is_some_and(|test| test.ignore.is_some());
+    if !bundle::is_wanted() || is_ignored || finished.test.is_none() && !fails {
+        return problems;
+    }
+    if let Some(last) = finished.attempts.last().filter(|_| fails) {
+        let output = result.details.output;
+        (result.details.output, result.details.repeats) = (newest(output), true);
+        problems.extend(write(result, last, is_retried).err());
+        (result.details.output, result.details.repeats) = (output, false);
+    }
+    let own = finished.test.filter(|test| test.retries > 0).map(|test| (result.attempt, test.retries as usize + 1));
+    let attempts = [("attempt", own), ("nextest attempt", nextest_attempt())];
+    let attempts = attempts.iter().filter_map(|(what, at)| at.map(|(number, of)| format!("{what} {number} of {of}")));
+    let is_retry = result.attempt > 1 || nextest_attempt().is_some_and(|(number, _)| number > 1);
+    let headline = if fails { result.headline.clone() } else { skip_reason(&finished.verdict).unwrap_or_default() };
+    let entry = index::Entry {
+        name: &finished.name,
+        verdict: if is_retry && finished.verdict.is_ok() { "flaky" } else { json::words(&finished.verdict).1 },
+        attempt: attempts.collect::<Vec<_>>().join(", "),
+        is_retry,
+        took: result.took,
+        headline: &Palette::Plain.sanitize(truncate::start(&headline, HEADLINE)),
+        page: result.details.bundle.as_deref(),
     };
-    let mut all: Vec<_> = own.iter().chain(of_groups).flat_map(of_node).collect();
-    all.sort_by_key(|(_, activity)| activity.since);
-    let shown = |(node, activity): (String, Activity)| PastActivity {
-        node,
-        at: activity.since.saturating_duration_since(since),
-        took: activity.took,
-        text: activity.to_string(),
-    };
-    all.into_iter().map(shown).collect()
+    // A pass is only missing from the totals.
+    if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
+        problems.push(format!("cannot add it to the index of the run: {error}"));
+    }
+    problems.extend(github::add(&entry).err());
+    problems
+}
+
+/// The number of this process among nextest's attempts, and how many it may make, if it retries.
+fn nextest_attempt() -> Option<(usize, usize)> {
+    let number = |name| setting::text(name)?.parse().ok();
+    number("NEXTEST_ATTEMPT").zip(number("NEXTEST_TOTAL_ATTEMPTS")).filter(|(_, of)| *of > 1)
 }
 
 /// The last lines that have room in a bundle.
@@ -61,26 +106,52 @@ fn newest(output: &[Line]) -> &[Line] {
     &output[output.len() - output.iter().rev().take_while(fits).count()..]
 }
 
-fn write(result: &Rendered<'_>) -> Result<Option<PathBuf>, String> {
-    let (details, attempts) = (&result.details, &result.finished.attempts);
+/// Writes the bundle, and adds its page to the result.
+fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> Result<(), String> {
+    let nodes: Vec<_> = last.peers.own.iter().chain(&last.peers.of_groups).map(Snapshot::footprint).collect();
+    let seen = last.files.as_ref().map_or(&[][..], |files| &files.cores);
+    let cores: Vec<Core> = nodes.iter().filter_map(|node| Core::of(node, seen)).collect();
+    for Core { node, command, .. } in &cores {
+        result.details.comments.extend(command.iter().map(|command| format!("core file of `{node}`: {command}")));
+    }
+    let details = &result.details;
+    let mut reports =
+        vec![("report.txt".to_owned(), result.failure(Palette::Plain)), ("stacks.txt".to_owned(), last.peers.places())];
+    let dumps = details.nodes.all().filter_map(|(node, _)| crash_dump(node, details.output, &cores));
+    reports.extend((1..).zip(dumps).map(|(number, (node, dump))| (bundle::crash_dump_name(number, node), dump)));
+    reports.retain(|(_, text)| !text.is_empty());
+    reports.iter_mut().for_each(|(_, text)| *text = Palette::Plain.sanitize(text).into_owned());
+    let timeline = Timeline::of(result, last, &nodes);
+    let summary = Summary {
+        result,
+        last,
+        failed_at: timeline.failed_at,
+        reports: &reports,
+        cores: &cores,
+        is_retried,
+        nextest_attempt: nextest_attempt().map(|(number, _)| number),
+    };
     let bundle = Bundle {
         name: &result.finished.name,
-        headline: &Palette::Plain.sanitize(truncate::start(&result.headline, HEADLINE)),
-        report: Palette::Plain.sanitize(&result.failure(Palette::Plain)).into_owned(),
-        json: json::result(result),
-        stacks: attempts.last().map(|attempt| attempt.peers.places()).unwrap_or_default(),
-        crash_dumps: details.nodes.all().filter_map(|(node, _)| crash_dump(node, details.output)).collect(),
+        retried: is_retried.then_some(result.attempt),
+        summary: summary.json(),
+        timeline: timeline.json(),
+        reports,
+        files: last.files.as_ref(),
     };
-    bundle.write()
+    let directory = result.details.bundle.insert(bundle.write()?).with_file_name("");
+    (1..).zip(&cores).try_for_each(|(number, core)| core.copy(&directory, number))
 }
 
 /// The name of a node that crashed, and everything that is known about it.
-fn crash_dump(node: &Description, output: &[Line]) -> Option<(String, String)> {
+fn crash_dump<'a>(node: &'a Description, output: &[Line], cores: &[Core]) -> Option<(&'a str, String)> {
     let (why, name) = (node.crash.as_ref()?, local(&node.node));
     let lines = output.iter().filter(|line| local(&line.node) == name);
     let lines: String = lines.map(|line| format!("{:>9} {}\n", seconds(line.at), line.text)).collect();
     // A node of a group may have printed nothing during this test. The description has its last lines.
     let rest = if lines.is_empty() { node.to_string() } else { format!("{}\noutput:\n{lines}", node.head()) };
-    let text = format!("{name} went down: {why}\n\n{rest}\n{}", node.crash_details);
-    Some((name.to_owned(), Palette::Plain.sanitize(&text).into_owned()))
+    let core = cores.iter().find(|core| core.node == name);
+    let core =
+        core.map(|Core { command: Ok(text) | Err(text), .. }| format!("\ncore file: {text}\n")).unwrap_or_default();
+    Some((name, format!("{name} went down: {why}\n\n{rest}\n{}{core}", node.crash_details)))
 }

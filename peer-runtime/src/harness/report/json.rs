@@ -4,7 +4,6 @@ use std::path::Path;
 
 use super::message::Message;
 use super::object::Object;
-use super::render::nodes::PastActivity;
 use super::render::notes::{NodeActivity, kind};
 use super::render::palette::Palette;
 use super::render::result::{Earlier, Rendered, skip_reason};
@@ -60,7 +59,7 @@ fn node_now(NodeActivity { name, state, doing }: &NodeActivity) -> Object<'_> {
 }
 
 /// A node as it was when its test ended, and whether it belongs to a group.
-fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
+pub(super) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())
         .with("state", node.state.as_str())
@@ -77,15 +76,7 @@ fn output_line(line: &Line) -> Object<'_> {
         .with("text", line.text.as_str())
 }
 
-fn activity(PastActivity { node, at, took, text }: &PastActivity) -> Object<'_> {
-    Object::default()
-        .with("at", at.as_secs_f64())
-        .with("took", took.as_secs_f64())
-        .with("node", node.as_str())
-        .with("text", text.as_str())
-}
-
-fn directory(path: Option<&Path>) -> Option<String> {
+pub(super) fn directory(path: Option<&Path>) -> Option<String> {
     path.map(|path| path.to_string_lossy().into_owned())
 }
 
@@ -94,6 +85,7 @@ fn attempt<'a>(earlier: &'a Earlier<'_>) -> Object<'a> {
         .with("verdict", words(&earlier.verdict).1)
         .with("cause", earlier.cause.as_str())
         .with_some("directory", directory(earlier.directory))
+        .with_some("bundle", directory(earlier.bundle.as_deref()))
         .with("output", earlier.output.iter().filter(|line| !line.is_shown).map(output_line).collect::<Vec<_>>())
 }
 
@@ -101,8 +93,6 @@ fn unit_finished<'a>(result: &'a Rendered<'_>) -> Object<'a> {
     let Rendered { finished, details, .. } = result;
     let (event, verdict) = words(&finished.verdict);
     let time_limit = matches!(finished.verdict, Verdict::TimedOut(_)).then(|| "time limit exceeded".to_owned());
-    // Only a bundle has them.
-    let activities: Vec<_> = details.activities.iter().map(activity).collect();
     let earlier: Vec<_> = result.earlier.iter().map(attempt).collect();
     Object::event(kind(finished.kind()), event)
         .with("name", finished.name.as_str())
@@ -121,11 +111,10 @@ fn unit_finished<'a>(result: &'a Rendered<'_>) -> Object<'a> {
         .with("abandoned", !result.blocked.is_empty())
         .with("nodes", details.nodes.all().map(node_then).collect::<Vec<_>>())
         .with("output", details.lines().map(output_line).collect::<Vec<_>>())
-        .with_some("activities", (!activities.is_empty()).then_some(activities))
 }
 
 /// Libtest's name of the event, and our verdict.
-fn words(verdict: &Verdict) -> (&'static str, &'static str) {
+pub(super) fn words(verdict: &Verdict) -> (&'static str, &'static str) {
     match verdict {
         Verdict::Passed => ("ok", "passed"),
         Verdict::Flaky { .. } => ("ok", "flaky"),
@@ -139,7 +128,7 @@ fn words(verdict: &Verdict) -> (&'static str, &'static str) {
     }
 }
 
-fn run_finished(summary: &Summary) -> Object<'static> {
+pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
     let is_ok = summary.failed == 0 && !summary.interrupted;
     Object::event("suite", if is_ok { "ok" } else { "failed" })
         .with("passed", summary.passed)
@@ -153,14 +142,9 @@ fn run_finished(summary: &Summary) -> Object<'static> {
         .with("not_begun", summary.not_started)
 }
 
-/// A result as one object, without the text report.
-pub(super) fn result(result: &Rendered<'_>) -> String {
-    unit_finished(result).line()
-}
-
 /// Lists the tests as libtest does for `--list`: one line for each test, or its JSON events of a discovery.
 pub(super) fn list(tests: &[&Test], format: Format) -> String {
-    if format != Format::Json {
+    if !matches!(format, Format::Json | Format::LibtestJson) {
         return tests.iter().map(|test| format!("{}: test\n", test.path())).collect();
     }
     let ignored = tests.iter().filter(|test| test.ignore.is_some()).count();

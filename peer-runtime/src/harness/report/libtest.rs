@@ -10,11 +10,12 @@ use super::plain;
 use super::render::notes;
 use super::render::palette::Palette;
 use super::render::result::round;
-use super::skips;
+use super::uncaptured;
 use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
 use crate::harness::outcome::Fault;
 use crate::harness::settings;
+use crate::sanitize;
 use crate::scope::Line;
 use crate::timeouts::debugged;
 
@@ -28,11 +29,15 @@ pub(crate) struct Libtest {
     under_nextest: bool,
     /// The reason of a failure for nextest, if no panic message shows it.
     headline: Option<String>,
+    /// A signal ends the process before libtest prints what it has captured.
+    is_interrupted: bool,
+    #[cfg(feature = "harness")]
+    bundles: super::bundle::Bundles,
 }
 
 impl Libtest {
     pub(crate) fn new(under_nextest: bool) -> Self {
-        Self { under_nextest, headline: None }
+        Self { under_nextest, ..Self::default() }
     }
 
     /// Whether the run sends output live, because libtest shows it live: with `--nocapture` or `RUST_TEST_NOCAPTURE`.
@@ -49,17 +54,20 @@ impl Libtest {
         match event {
             // Libtest may capture the other output.
             Event::Output { line, .. } if debugged().is_some() => plain::print(&line),
-            Event::Output { line, .. } => print(Palette::colored_if(io::stderr().is_terminal()), &line),
+            Event::Output { line, .. } => self.print(Palette::colored_if(io::stderr().is_terminal()), &line),
             Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
             Event::Noted { name, note } => plain::print(&format!("[peer] {}", notes::note(&name, &note))),
             Event::UnitWaiting { name, kind, wait } => {
                 plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
             }
+            Event::Interrupted => self.is_interrupted = true,
+            #[cfg(feature = "harness")]
+            Event::Retried(finished) => self.bundles.retried(&finished),
             Event::UnitFinished(finished) => self.finished(&finished),
             Event::RunFinished(_) if self.under_nextest => {
                 // This line comes last, because nextest takes everything after it, too.
                 if let Some(headline) = self.headline.take() {
-                    print(Palette::Plain, &notes::error_line(&headline));
+                    self.print(Palette::Plain, &notes::error_line(&headline));
                 }
             }
             _ => {}
@@ -73,19 +81,19 @@ impl Libtest {
                 .iter()
                 .filter(|line| !line.is_shown)
                 .map(Line::to_string)
-                .for_each(|line| print(Palette::Plain, &line));
+                .for_each(|line| self.print(Palette::Plain, &line));
         }
         #[cfg(feature = "harness")]
-        let result = super::bundle::rendered(finished);
+        let result = self.bundles.rendered(finished);
         #[cfg(not(feature = "harness"))]
         let result = super::render::result::Rendered::of(finished);
         for (at, earlier) in result.earlier.iter().enumerate() {
-            print(
+            self.print(
                 Palette::Plain,
                 &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.attempt),
             );
         }
-        skips::announce(finished);
+        uncaptured::announce(&result);
         let fault = finished.decisive().and_then(|attempt| attempt.fault.as_ref());
         let is_panic = fault.is_some_and(|fault| fault.panic_message().is_some());
         let expects_panic = finished.test.is_some_and(|test| test.should_panic != ShouldPanic::No);
@@ -93,23 +101,33 @@ impl Libtest {
             return;
         }
         if let Some(round) = round(finished) {
-            print(Palette::Plain, &round);
+            self.print(Palette::Plain, &round);
         }
         // Libtest itself reports a missing panic, and a panic with another message.
         if expects_panic && (is_panic || fault.is_none()) {
             let page = result.details.bundle.iter().map(|page| format!("its bundle: {}", page.display()));
-            return page.for_each(|page| print(Palette::Plain, &page));
+            return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        print(Palette::Plain, &(result.cause_text() + &result.details.text(Palette::Plain)));
-        // The standard library has already printed the panic, and nextest finds it there.
-        if !matches!(fault.map(Fault::innermost), Some(Fault::Panicked(_))) {
-            self.headline = Some(result.headline);
+        self.print(Palette::Plain, &(result.cause_text() + &result.details.text(Palette::Plain)));
+        let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
+        match fault.map(Fault::innermost) {
+            // Nextest takes the last panic message, with an `Error:` line only if that is directly before it.
+            Some(panic @ Fault::Panicked(_)) if has_first_cause => {
+                let (name, location) = (&finished.name, panic.location().unwrap_or_default());
+                self.headline = Some(format!("{}\nthread '{name}' panicked at {location}", result.headline));
+            }
+            // The standard library has already printed the panic, and nextest finds it there.
+            Some(Fault::Panicked(_)) => {}
+            _ => self.headline = Some(result.headline),
         }
     }
-}
 
-/// Prints on the calling thread, where libtest captures it.
-#[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
-fn print(palette: Palette, text: &str) {
-    eprintln!("{}", palette.sanitize(text.trim_end()));
+    /// Prints on the calling thread, where libtest captures it.
+    #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
+    fn print(&self, palette: Palette, text: &str) {
+        if self.is_interrupted {
+            return plain::print(text.trim_end());
+        }
+        eprintln!("{}", sanitize::for_job(&palette.sanitize(text.trim_end())));
+    }
 }

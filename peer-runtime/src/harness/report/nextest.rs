@@ -6,8 +6,8 @@
 
 use super::message::Message;
 use super::render::notes::error_line;
-use super::skips;
 use super::terminal::Terminal;
+use super::uncaptured;
 use crate::harness::event::Event;
 
 #[derive(Default)]
@@ -20,7 +20,7 @@ impl Nextest {
         match message {
             // A test that a failed hook skipped adds nothing to the headline of the hook.
             Message::Result(result) if result.finished.verdict.fails() => self.headlines.push(result.headline.clone()),
-            Message::Result(result) => skips::announce(result.finished),
+            Message::Result(result) => uncaptured::announce(result),
             Message::Exit(why) => {
                 self.headlines.push((*why).to_owned());
                 self.print(terminal);

@@ -17,7 +17,8 @@ pub(super) enum Value<'a> {
     Integer(u64),
     Float(f64),
     Bool(bool),
-    Texts(&'a [String]),
+    Texts(Cow<'a, [String]>),
+    Object(Object<'a>),
     Objects(Vec<Object<'a>>),
 }
 
@@ -39,12 +40,16 @@ impl<'a> Object<'a> {
         }
     }
 
-    /// Writes the object as one line.
+    pub(super) fn with_all(self, field: &'static str, objects: impl Iterator<Item = Self>) -> Self {
+        self.with(field, objects.collect::<Vec<_>>())
+    }
+
+    /// Writes the object as one line. GitHub's runner would take `##[` in a text for a command, so it is escaped.
     pub(super) fn line(&self) -> String {
         let mut buffer = vec![0; ROOM];
         loop {
             match serde_json_core::to_slice(self, &mut buffer) {
-                Ok(length) => return String::from_utf8_lossy(&buffer[..length]).into_owned() + "\n",
+                Ok(length) => return String::from_utf8_lossy(&buffer[..length]).replace("##[", "##\\u005b") + "\n",
                 Err(Error::BufferFull) => buffer.resize(buffer.len() * 2, 0),
                 Err(error) => unreachable!("texts, numbers and lists can be written as JSON: {error}"),
             }
@@ -68,6 +73,7 @@ impl Serialize for Value<'_> {
             Self::Float(number) => to.serialize_f64(*number),
             Self::Bool(value) => to.serialize_bool(*value),
             Self::Texts(texts) => texts.serialize(to),
+            Self::Object(object) => object.serialize(to),
             Self::Objects(objects) => objects.serialize(to),
         }
     }
@@ -92,6 +98,8 @@ from! {
     usize: number => Self::Integer(number as u64),
     f64: number => Self::Float(number),
     bool: value => Self::Bool(value),
-    &'a [String]: texts => Self::Texts(texts),
+    &'a [String]: texts => Self::Texts(texts.into()),
+    Vec<String>: texts => Self::Texts(texts.into()),
+    Object<'a>: object => Self::Object(object),
     Vec<Object<'a>>: objects => Self::Objects(objects),
 }

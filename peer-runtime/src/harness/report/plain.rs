@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::sanitize;
 
 pub(super) fn print(line: &str) {
-    let line = sanitize::text(line).into_owned() + "\n";
+    let line = sanitize::for_job(&sanitize::text(line)).into_owned() + "\n";
     // There is no other place to report an error.
     let _ = std::io::stderr().write_all(line.as_bytes());
 }

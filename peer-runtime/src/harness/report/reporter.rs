@@ -2,11 +2,12 @@
 
 use std::thread::{self, JoinHandle};
 
-use super::bundle;
+use super::bundle::Bundles;
 use super::human::Human;
 use super::json;
 #[cfg(feature = "junit")]
 use super::junit::JUnit;
+use super::libtest_json::LibtestJson;
 use super::message::Message;
 use super::nextest::Nextest;
 use super::plain;
@@ -66,11 +67,13 @@ struct Reporter {
     #[cfg(feature = "junit")]
     junit: Option<JUnit>,
     progress: Progress,
+    bundles: Bundles,
 }
 
 enum Lines {
     Human(Human),
     Json,
+    LibtestJson(LibtestJson),
 }
 
 impl Reporter {
@@ -79,12 +82,14 @@ impl Reporter {
             terminal: Terminal::open(settings)?,
             lines: match settings.format {
                 Format::Json => Lines::Json,
+                Format::LibtestJson => Lines::LibtestJson(LibtestJson::default()),
                 format => Lines::Human(Human::new(format == Format::Terse, settings.report_time)),
             },
             nextest: settings.under_nextest.then(Nextest::default),
             #[cfg(feature = "junit")]
             junit: settings.junit.as_deref().map(JUnit::create).transpose()?,
             progress: Progress::default(),
+            bundles: Bundles::default(),
         })
     }
 
@@ -117,12 +122,16 @@ impl Reporter {
     fn event(&mut self, event: Event) {
         match event {
             Event::Output { ref line, .. } => match self.lines {
-                Lines::Human(_) => self.terminal.print_error(line),
+                Lines::Human(_) | Lines::LibtestJson(_) => self.terminal.print_error(line),
                 Lines::Json => self.send(&Message::Event(&event)),
             },
             Event::OutputDropped { lines } => self.terminal.note(&notes::dropped(lines)),
             Event::Noted { name, note } => self.terminal.note(&notes::note(&name, &note)),
-            Event::UnitFinished(finished) => self.send(&Message::Result(&bundle::rendered(&finished))),
+            Event::Retried(finished) => self.bundles.retried(&finished),
+            Event::UnitFinished(finished) => {
+                let result = self.bundles.rendered(&finished);
+                self.send(&Message::Result(&result));
+            }
             Event::ProcessExits { running, printed } => {
                 let missing = self.progress.tests.saturating_sub(self.progress.done);
                 let of = self.progress.tests;
@@ -142,6 +151,7 @@ impl Reporter {
         match &mut self.lines {
             Lines::Human(human) => human.receive(message, terminal),
             Lines::Json => json::print(message, terminal),
+            Lines::LibtestJson(json) => json.receive(message, terminal),
         }
         if let Message::Exit(why) = message {
             terminal.note(why);

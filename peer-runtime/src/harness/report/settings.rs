@@ -9,6 +9,8 @@ pub(crate) enum Format {
     Pretty,
     Terse,
     Json,
+    /// Only the events of libtest.
+    LibtestJson,
 }
 
 /// The settings of reports, from the arguments and the environment.

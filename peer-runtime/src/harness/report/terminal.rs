@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::render::palette::Palette;
 use super::settings::{Format, ReportSettings};
+use crate::sanitize;
 use crate::setting;
 
 pub(super) struct Terminal {
@@ -67,7 +68,7 @@ impl Terminal {
 
     /// Prints text that is already safe for a terminal.
     pub(super) fn print_raw(&mut self, text: &str) {
-        let out = &mut self.out;
+        let (out, text) = (&mut self.out, sanitize::for_job(text));
         if let Err(error) = self.bar.suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush())) {
             let name = self.out_name.clone();
             self.write_failed(&name, &error);
@@ -76,7 +77,7 @@ impl Terminal {
 
     /// Prints a line on standard error.
     pub(super) fn print_error(&mut self, line: &str) {
-        let line = self.err_palette.sanitize(line).into_owned() + "\n";
+        let line = sanitize::for_job(&self.err_palette.sanitize(line)).into_owned() + "\n";
         let err = &mut self.err;
         // There is no other place to report this.
         let _ = self.bar.suspend(|| err.write_all(line.as_bytes()));

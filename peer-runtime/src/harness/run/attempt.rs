@@ -75,8 +75,10 @@ pub(super) fn run(
     }
     let outcome = AttemptOutcome { fault, took, peers: worker.take_peers(), ..AttemptOutcome::default() };
     let mut teardown = Teardown { test, around, worker, outcome, abandoned: Vec::new() };
+    teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
+    teardown.keep_files_of_failure();
     let why = if teardown.outcome.fault.is_some() { "the test failed" } else { "the test ended" };
     teardown.worker.end_scope(why);
     let mut outcome = teardown.join(timeouts::now());
@@ -86,6 +88,9 @@ pub(super) fn run(
     scope.panics().remove(outcome.fault.as_ref().and_then(Fault::recorded_panic));
     let passes = passes(test, outcome.fault.as_ref());
     let has_report = !passes && !outcome.fault.as_ref().is_some_and(Fault::is_skip);
+    if has_report {
+        outcome.keep_files(&scope);
+    }
     // What the groups printed during the test matters only if the test failed.
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.drop_repeated_backtrace();
@@ -206,6 +211,14 @@ impl Teardown<'_> {
             self.abandoned.push((hook, beside));
         }
         result.map(drop)
+    }
+
+    /// Copies the files of the nodes if the test has failed, or is about to fail for an unnoticed crash.
+    fn keep_files_of_failure(&mut self) {
+        let scope = self.worker.scope();
+        if !self.passes() || !scope.incidents().unnoticed_crashes(Crashes::Fail, self.test.crashes).is_empty() {
+            self.outcome.keep_files(scope);
+        }
     }
 
     fn passes(&self) -> bool {

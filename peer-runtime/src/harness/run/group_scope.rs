@@ -97,6 +97,7 @@ impl GroupScope {
             fault: Some(fault),
             ..AttemptOutcome::default()
         });
+        outcome.keep_files(&scope);
         outcome.diagnose(&scope, failed_at);
         outcome
     }

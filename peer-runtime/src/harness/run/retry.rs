@@ -15,17 +15,26 @@ pub(super) struct Tried {
 }
 
 /// Runs `attempt` with its number until the test passes, no retries are left, or another attempt is pointless.
+/// `retried` receives each attempt that another one follows.
 pub(super) fn run(
     test: &Test,
     is_pointless: impl Fn() -> bool,
+    retried: impl Fn(AttemptOutcome),
     mut attempt: impl FnMut(u32) -> AttemptOutcome,
 ) -> Tried {
     let mut attempts: Vec<AttemptOutcome> = Vec::new();
     for number in 1.. {
-        let mut last = attempt(number);
+        let last = attempt(number);
         if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.fault.as_ref()) {
-            let output = last.output.split_off(last.output.len().saturating_sub(LINES));
-            attempts.push(AttemptOutcome { peers: Default::default(), output, ..last });
+            attempts.push(AttemptOutcome {
+                fault: last.fault.clone(),
+                first_cause: last.first_cause.clone(),
+                output: last.output[last.output.len().saturating_sub(LINES)..].to_vec(),
+                directory: last.directory.clone(),
+                blocked: last.blocked.clone(),
+                ..AttemptOutcome::default()
+            });
+            retried(last);
             continue;
         }
         let failed_before = attempts.last().map(|attempt| attempt.fault.as_ref().map_or(Verdict::Failed, Verdict::of));
@@ -59,7 +68,7 @@ mod tests {
         let test = Test { retries: 1, ..Test::PASSES };
         let mut faults = faults.into_iter();
         let attempt = |_| AttemptOutcome { fault: faults.next().flatten(), ..AttemptOutcome::default() };
-        run(&test, || false, attempt).verdict
+        run(&test, || false, drop, attempt).verdict
     }
 
     #[test]

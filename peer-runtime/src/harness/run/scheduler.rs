@@ -346,7 +346,16 @@ impl Scheduler<'_> {
         let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
         let mut total = Verdict::Passed;
         for round in 1..=test.repeat.rounds {
-            let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, |number| {
+            let (round, rounds) = match (test.repeat.rounds, context.round) {
+                (1, Some(of_group)) => of_group,
+                (rounds, _) => (round, rounds),
+            };
+            let retried = |outcome: AttemptOutcome| {
+                let verdict = outcome.fault.as_ref().map_or(Verdict::Failed, Verdict::of);
+                let finished = Finished::new(&name, Some(test), verdict, vec![outcome]);
+                self.sink.send(Event::Retried(Box::new(Finished { round, rounds, ..finished })));
+            };
+            let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
                 attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
             });
@@ -354,10 +363,6 @@ impl Scheduler<'_> {
             attempts.push(self.results.report_init(last, verdict.fails()));
             let mut tally = Tally::default();
             tally.count(&verdict);
-            let (round, rounds) = match (test.repeat.rounds, context.round) {
-                (1, Some(of_group)) => of_group,
-                (rounds, _) => (round, rounds),
-            };
             let finished = Finished::new(&name, Some(test), verdict.clone(), attempts);
             self.results.finished(Finished { round, rounds, ..finished });
             if !total.fails() {

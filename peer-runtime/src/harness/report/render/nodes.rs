@@ -61,15 +61,6 @@ fn innermost(path: &str) -> &str {
     path.lines().next().unwrap_or_default()
 }
 
-/// What a node did: when, counted from the start of the test, and for how long.
-#[derive(Clone, Debug)]
-pub(crate) struct PastActivity {
-    pub(crate) node: String,
-    pub(crate) at: Duration,
-    pub(crate) took: Duration,
-    pub(crate) text: String,
-}
-
 /// Everything that a report shows after the cause.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Details<'a> {
@@ -79,8 +70,6 @@ pub(crate) struct Details<'a> {
     pub(crate) comments: Vec<String>,
     pub(crate) nodes: Described,
     pub(crate) output: &'a [Line],
-    /// What the nodes did. Only a bundle has it.
-    pub(crate) activities: Vec<PastActivity>,
     /// Whether the report repeats what was shown live. Only that of a bundle does.
     pub(crate) repeats: bool,
 }

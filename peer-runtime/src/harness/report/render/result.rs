@@ -1,7 +1,7 @@
 //! A result that is rendered once, for all reports.
 
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::cause::Cause;
@@ -38,20 +38,22 @@ pub(crate) struct Rendered<'a> {
 pub(crate) struct Earlier<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) cause: String,
-    #[cfg_attr(not(feature = "junit"), expect(dead_code, reason = "only JUnit has a message beside the text"))]
     pub(crate) headline: String,
     pub(crate) directory: Option<&'a Path>,
+    /// The page of its bundle.
+    pub(crate) bundle: Option<PathBuf>,
     /// The last lines that its peers printed.
     pub(crate) output: &'a [Line],
 }
 
 impl Earlier<'_> {
-    /// The cause, the directory and the output.
+    /// The cause, the directory, the bundle and the output.
     pub(crate) fn text(&self) -> String {
         let directory = self.directory.map(|directory| format!("\n  its directory: {}", directory.display()));
+        let bundle = self.bundle.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
         let output = Details { output: self.output, ..Details::default() }.timeline(Palette::Plain);
         let output = output.trim().lines().map(|line| format!("\n  {line}"));
-        self.cause.clone() + &directory.unwrap_or_default() + &output.collect::<String>()
+        self.cause.clone() + &directory.unwrap_or_default() + &bundle.unwrap_or_default() + &output.collect::<String>()
     }
 }
 
@@ -127,6 +129,7 @@ fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> 
         headline: cause.headline(),
         cause: cause.to_string() + &blocked.collect::<String>(),
         directory: attempt.directory.as_deref(),
+        bundle: None,
         output: &attempt.output,
     }
 }
@@ -151,7 +154,6 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
         comments,
         nodes,
         output: &last.output,
-        activities: Vec::new(),
         repeats: false,
     }
 }

@@ -1,4 +1,4 @@
-//! Shows a skip under libtest and nextest. Both count it as a pass, and hide the output of a test that passes.
+//! Shows skipped and flaky tests under libtest and nextest. Both count them as passed, and hide their output.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{IsTerminal, Write};
@@ -7,26 +7,34 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
 
 use super::plain;
-use super::render::result::skip_reason;
-use crate::harness::event::Finished;
+use super::render::result::{Rendered, skip_reason};
 use crate::harness::outcome::Verdict;
 use crate::sanitize;
 
 /// The height of nextest's progress bar with its list of running tests. A redraw erases as many lines.
 const PROGRESS_LINES: usize = 10;
 
-/// Prints the reason if the test was skipped.
-pub(super) fn announce(finished: &Finished) {
-    if finished.test.is_none() || !matches!(finished.verdict, Verdict::Ignored(_)) {
-        return;
-    }
-    let why = skip_reason(&finished.verdict).unwrap_or_else(|| "no reason given".to_owned());
-    let line = format!("[peer] `{}` skipped: {why}", finished.name);
+/// Prints the reason if the test was skipped, or passed only on a retry.
+pub(super) fn announce(Rendered { finished, earlier, .. }: &Rendered<'_>) {
+    let what = match &finished.verdict {
+        Verdict::Ignored(_) if finished.test.is_some() => {
+            format!("skipped: {}", skip_reason(&finished.verdict).as_deref().unwrap_or("no reason given"))
+        }
+        Verdict::Flaky { attempt } => {
+            let pages = earlier.iter().flat_map(|earlier| &earlier.bundle);
+            let pages: String = pages.map(|page| format!("\n  failed attempt: {}", page.display())).collect();
+            format!("is flaky: it passed on attempt {attempt}{pages}")
+        }
+        _ => return,
+    };
+    let line = format!("[peer] `{}` {what}", finished.name);
     plain::print(&line);
     if let Some(mut stderr) = stderr_of_nextest() {
         let (before, after) = if stderr.is_terminal() { ("\n", PROGRESS_LINES) } else { ("", 1) };
         // The captured output has the line, too.
-        let _ = stderr.write_all(format!("{before}{}{}", sanitize::text(&line), "\n".repeat(after)).as_bytes());
+        let _ = stderr.write_all(
+            format!("{before}{}{}", sanitize::for_job(&sanitize::text(&line)), "\n".repeat(after)).as_bytes(),
+        );
     }
 }
 

@@ -1,0 +1,38 @@
+// Groups the rows, one for each attempt, into tests. The last attempt decides.
+const ORDER = ["failed", "flaky", "skipped", "passed"];
+const body = document.getElementById("results"), rows = [...body.rows];
+const tests = [], newest = new Map();
+for (const row of rows) {
+  const key = row.cells[2].textContent + " " + row.querySelector("a").textContent;
+  if (row.dataset.retry !== "true" || !newest.has(key)) {
+    newest.set(key, { rows: [] });
+    tests.push(newest.get(key));
+  }
+  const test = newest.get(key), { verdict } = row.dataset;
+  test.rows.unshift(row);
+  test.result = ORDER.includes(verdict) ? verdict : "failed";
+}
+tests.sort((a, b) => ORDER.indexOf(a.result) - ORDER.indexOf(b.result));
+for (const test of tests) {
+  test.rows.forEach((row, earlier) => {
+    row.cells[0].textContent = (earlier ? "↳ " : "") + row.dataset.verdict.replace("_", " ");
+    row.cells[0].className = earlier ? "dim" : test.result;
+    body.append(row);
+  });
+}
+for (const result of ORDER) {
+  const count = tests.filter(test => test.result === result).length;
+  const badge = document.getElementById("totals").appendChild(document.createElement("span"));
+  badge.textContent = `${count} ${result}`;
+  badge.className = "badge " + (count ? result : "dim");
+}
+const time = document.querySelector("time");
+const took = (Date.parse(rows.at(-1).dataset.ended) - Date.parse(time.dateTime)) / 1000;
+time.textContent = time.dateTime.replace("T", " ").replace("Z", " UTC");
+time.after(` · ${tests.length} ${tests.length === 1 ? "test" : "tests"} · last result after ${Math.round(took)} s`);
+document.querySelector("input").oninput = ({ target }) => {
+  for (const test of tests) {
+    const matches = test.rows.some(row => row.textContent.toLowerCase().includes(target.value.toLowerCase()));
+    test.rows.forEach(row => row.hidden = !matches);
+  }
+};

@@ -1,0 +1,117 @@
+// Shows timeline.jsonl as a lane for each node, and as lines. It follows page.js in one script.
+const MOST = 2000; // lines in the page at once
+const ROW = 24, MARGIN = 12;
+const MARKS = { crash: "✖", panic: "✖", fault: "◆", down: "■", failure: "▼" };
+const svg = find("svg"), lanes = ["", ...names], hidden = new Set();
+const longest = Math.min(24, Math.max(...lanes.map(name => short(name).length))), left = longest * 7.6 + 2 * MARGIN;
+const endOf = event => event.at + (event.took ?? 0);
+const end = events.reduce((end, event) => Math.max(end, endOf(event)), 0.001);
+const failure = events.find(event => event.kind === "failure");
+let range = [0, end], width = 0;
+const isInRange = event => endOf(event) >= range[0] && event.at <= range[1];
+const clamp = share => Math.min(1, Math.max(0, share));
+const xOf = time => Math.round(left + clamp((time - range[0]) / (range[1] - range[0])) * width);
+const timeOf = pointer => range[0] + clamp((pointer.clientX - svg.getBoundingClientRect().x - left) / width) * (range[1] - range[0]);
+
+function draw(tag, attributes, text = "", parent = svg) {
+  const element = document.createElementNS(svg.namespaceURI, tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.textContent = text;
+  return parent.appendChild(element);
+}
+function button(attributes, text, title, action) {
+  const element = draw("text", { ...attributes, role: "button", tabindex: 0 }, text);
+  draw("title", {}, title, element);
+  element.onclick = () => action(element);
+  element.onkeydown = ({ key }) => { if (key === "Enter") action(element); };
+}
+
+function drawLane(name, row) {
+  const y = row * ROW + ROW / 2, style = "color:" + color(name);
+  draw("path", { d: `M${left} ${y}h${width}`, opacity: .12 });
+  button({ y: y + 4, style, class: hidden.has(name) ? "off" : "" }, short(name).slice(-longest), name, label => {
+    label.classList.toggle("off") ? hidden.add(name) : hidden.delete(name);
+    showLines();
+  });
+  // Many events may share a pixel.
+  const bars = new Set(), ticks = new Set(), marks = new Map();
+  for (const event of events.filter(event => event.node === name && isInRange(event))) {
+    const x = xOf(event.at);
+    if (event.kind in MARKS) marks.set(event.kind + x, event);
+    else if (event.took) bars.add(`M${x} ${y}h${Math.max(1, xOf(endOf(event)) - x)}`);
+    else ticks.add(`M${x} ${y - 6}v12`);
+  }
+  draw("path", { d: [...bars].join(""), style, "stroke-width": 8, opacity: .4 });
+  draw("path", { d: [...ticks].join(""), style, "stroke-width": 2 });
+  // A fault covers the exit that it causes.
+  for (const event of [...marks.values()].sort((a, b) => (b.kind === "down") - (a.kind === "down"))) {
+    const title = `${seconds(event.at)}: ${event.text}`;
+    button({ x: xOf(event.at), y: y + 5, class: "mark " + event.kind }, MARKS[event.kind], title, () => showLines(event));
+  }
+}
+function drawLanes() {
+  const height = lanes.length * ROW;
+  svg.replaceChildren();
+  svg.setAttribute("height", height + ROW);
+  width = Math.max(1, svg.clientWidth - left - MARGIN);
+  const steps = width < 500 ? 1 : 4;
+  for (let step = 0; step <= steps; step++) {
+    const time = range[0] + (range[1] - range[0]) * step / steps;
+    const anchor = step === steps ? "end" : step ? "middle" : "start";
+    draw("path", { d: `M${xOf(time)} 0v${height}`, opacity: .12 });
+    draw("text", { x: xOf(time), y: height + 15, class: "dim axis", "text-anchor": anchor }, seconds(time));
+  }
+  if (isInRange(failure)) {
+    const x = xOf(failure.at), isLeft = x < left + 80;
+    draw("path", { d: `M${x} ${ROW / 2}V${height}`, class: "failure", "stroke-dasharray": "4 3" });
+    draw("text", { x: x + (isLeft ? 10 : -10), y: 10, class: "failure", "text-anchor": isLeft ? "start" : "end" }, "failure");
+  }
+  lanes.forEach(drawLane);
+}
+
+// Shows the lines around `chosen`.
+function showLines(chosen = failure) {
+  const part = find("[type=search]").value.toLowerCase(), withCalls = find("[type=checkbox]").checked;
+  const matching = events.filter(event => isInRange(event) && !hidden.has(event.node) &&
+    (withCalls || !["call", "cast", "barrier"].includes(event.kind)) &&
+    `${short(event.node)} ${event.text}`.toLowerCase().includes(part));
+  const first = Math.max(0, Math.min(matching.indexOf(chosen) - MOST / 2, matching.length - MOST)), lines = find("#lines");
+  lines.replaceChildren();
+  for (const event of matching.slice(first, first + MOST)) {
+    const row = add(lines, "div", "", event.kind + (event === chosen ? " chosen" : ""));
+    const took = !event.took ? "" : ", " + (event.took < 1 ? (event.took * 1000).toFixed(1) + " ms" : seconds(event.took));
+    add(row, "span", seconds(event.at));
+    add(row, "span", short(event.node)).style.color = color(event.node);
+    withSources(add(row, "span"), event.text + took);
+  }
+  lines.scrollTop = (find(".chosen")?.offsetTop ?? 0) - lines.clientHeight * .7;
+  find("#shown").textContent = (matching.length > MOST ? MOST + " of " : "") + counted(matching.length, "line");
+}
+
+function zoom(to) {
+  range = to;
+  find("#reset").hidden = to[0] === 0 && to[1] === end;
+  showLines();
+  drawLanes();
+}
+svg.onpointerdown = down => {
+  if (down.target.closest("[role=button]")) return;
+  const selected = draw("rect", { height: lanes.length * ROW, fill: "currentColor", opacity: .15 });
+  const span = pointer => [timeOf(down), timeOf(pointer)].sort((a, b) => a - b);
+  window.onpointermove = move => {
+    const [from, to] = span(move).map(xOf);
+    selected.setAttribute("x", from);
+    selected.setAttribute("width", to - from);
+  };
+  window.onpointerup = up => {
+    window.onpointermove = window.onpointerup = null;
+    selected.remove();
+    const [from, to] = span(up);
+    xOf(to) - xOf(from) > 4 ? zoom([from, to]) : showLines(events.find(event => event.at >= from));
+  };
+};
+find("#lines").style.setProperty("--names", longest + "ch");
+find("[type=search]").oninput = find("[type=checkbox]").onchange = () => showLines();
+find("#reset").onclick = () => zoom([0, end]);
+window.onresize = drawLanes;
+zoom(range);

@@ -1,0 +1,139 @@
+//! `summary.json`: a failed attempt, without its timeline. `docs/src/formats.md` documents the fields.
+
+use std::collections::HashSet;
+use std::time::{Duration, SystemTime};
+
+use super::timeline::VERSION;
+use crate::bundle::{self, Core, FileEntry, sources};
+use crate::harness::outcome::{AttemptOutcome, Fault, FirstCause};
+use crate::harness::report::json;
+use crate::harness::report::object::Object;
+use crate::harness::report::render::nodes::local;
+use crate::harness::report::render::result::{Earlier, Rendered};
+use crate::sanitize;
+use crate::stacks::{NodeStacks, Stack};
+
+/// The most excerpts of source code.
+const EXCERPTS: usize = 200;
+
+pub(super) struct Summary<'a> {
+    pub(super) result: &'a Rendered<'a>,
+    pub(super) last: &'a AttemptOutcome,
+    pub(super) failed_at: Duration,
+    pub(super) reports: &'a [(String, String)],
+    pub(super) cores: &'a [Core],
+    pub(super) is_retried: bool,
+    pub(super) nextest_attempt: Option<usize>,
+}
+
+impl Summary<'_> {
+    pub(super) fn json(&self) -> String {
+        let Self { result, last, .. } = self;
+        let (finished, details, stacks) = (result.finished, &result.details, last.peers.stacks.nodes());
+        let started = SystemTime::now() - last.peers.since.map_or(last.took, |since| since.elapsed());
+        let nodes = details.nodes.all().map(|(node, of_group)| {
+            let own = stacks.iter().find(|stacks| node.is_running && stacks.node == local(&node.node));
+            json::node_then((node, of_group))
+                .with("command_line", node.command_line.as_str())
+                .with_some("crash", node.crash.as_deref().map(plain))
+                .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
+                .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
+                .with("notes", own.map_or(&[][..], |own| &own.notes))
+        });
+        let location = last.fault.as_ref().and_then(Fault::location);
+        Object::default()
+            .with("version", VERSION)
+            .with("name", finished.name.as_str())
+            .with("executable", bundle::executable())
+            .with("verdict", json::words(&finished.verdict).1)
+            .with("started", humantime::format_rfc3339_millis(started).to_string())
+            .with("exec_time", result.took.as_secs_f64())
+            .with("failed_at", self.failed_at.as_secs_f64())
+            .with("attempt", result.attempt)
+            .with("retried", self.is_retried)
+            .with_some("nextest_attempt", self.nextest_attempt)
+            .with("round", finished.round)
+            .with("rounds", finished.rounds)
+            .with("headline", plain(&result.headline))
+            .with("cause", plain(result.cause_text().trim_end()))
+            .with_some("first_cause", last.first_cause.as_ref().map(|cause| self.first_cause(cause)))
+            .with_some("location", location.as_deref())
+            .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
+            .with("barriers", &*details.nodes.barriers)
+            .with_all("earlier", result.earlier.iter().map(earlier))
+            .with_all("nodes", nodes)
+            .with("sources", self.sources(location.as_deref(), &stacks))
+            .with("reports", self.reports.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
+            .with_some("directory", json::directory(details.directory))
+            .with_all("files", last.files.iter().flat_map(|files| &files.entries).map(file))
+            .with_all("cores", self.cores.iter().map(core))
+            .line()
+    }
+
+    fn first_cause<'a>(&self, cause: &'a FirstCause) -> Object<'a> {
+        Object::default()
+            .with("text", plain(&cause.what))
+            .with_some("node", cause.node())
+            .with_some("location", cause.locations().first().copied())
+            .with_some("at", cause.before.map(|before| self.failed_at.saturating_sub(before).as_secs_f64()))
+    }
+
+    /// The source code at the locations of the cause, then at those of the stacks.
+    fn sources<'a>(&'a self, failure: Option<&'a str>, stacks: &'a [NodeStacks]) -> Vec<Object<'a>> {
+        let crashes =
+            self.result.details.nodes.all().flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
+        let named = self.result.cause.iter().chain(crashes).flat_map(|text| sources::locations(text));
+        let frames = stacks.iter().flat_map(|node| &node.stacks).flat_map(|stack| &stack.frames);
+        let all = named.chain(failure).chain(frames.filter_map(|frame| frame.location.as_deref()));
+        let mut seen = HashSet::new();
+        let excerpts = all.filter(|location| seen.insert(*location)).filter_map(|location| {
+            let sources::Excerpt { line, first_line, text } = sources::excerpt(location)?;
+            Some(
+                Object::default()
+                    .with("location", location)
+                    .with("line", line)
+                    .with("first_line", first_line)
+                    .with("text", text),
+            )
+        });
+        excerpts.take(EXCERPTS).collect()
+    }
+}
+
+fn plain(text: &str) -> String {
+    sanitize::text(text).into_owned()
+}
+
+fn earlier<'a>(attempt: &Earlier<'_>) -> Object<'a> {
+    let name = attempt.bundle.as_ref().and_then(|page| page.parent()?.file_name());
+    Object::default()
+        .with("headline", plain(&attempt.headline))
+        .with_some("bundle", name.map(|name| format!("../{}", name.display())))
+}
+
+fn stack(stack: &Stack) -> Object<'_> {
+    let frames = stack.frames.iter().map(|frame| {
+        Object::default().with("function", frame.function.as_str()).with_some("location", frame.location.as_deref())
+    });
+    Object::default()
+        .with("kind", stack.kind)
+        .with("count", stack.count)
+        .with("evidence", stack.evidence.iter().map(ToString::to_string).collect::<Vec<_>>())
+        .with_all("frames", frames)
+}
+
+fn file(FileEntry { source, bytes, path, note }: &FileEntry) -> Object<'_> {
+    Object::default()
+        .with("source", source.display().to_string())
+        .with("bytes", *bytes)
+        .with_some("path", path.as_deref())
+        .with_some("note", note.as_deref())
+}
+
+fn core(Core { node, path, command, .. }: &Core) -> Object<'_> {
+    Object::default()
+        .with("node", node.as_str())
+        .with_some("source", json::directory(path.as_deref()))
+        .with_some("command", command.as_deref().ok())
+        .with_some("note", command.clone().err())
+}

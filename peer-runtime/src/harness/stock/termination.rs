@@ -1,0 +1,52 @@
+//! Lets the running tests of stock libtest write their reports after SIGTERM. Then the process dies of that signal.
+
+use std::io::Read;
+use std::os::unix::net::UnixStream;
+use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
+
+use crate::harness::report;
+use crate::harness::run::Cancel;
+use crate::harness::runner;
+use crate::sys;
+use crate::threads;
+use crate::timeouts::INTERRUPT_GRACE;
+
+/// How many tests have started and are not reported yet.
+static UNREPORTED: Mutex<usize> = Mutex::new(0);
+static REPORTED: Condvar = Condvar::new();
+
+static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
+    // A cancelled job sends SIGINT, and nextest forwards it. Without nextest, Ctrl-C ends libtest at once.
+    let signals: &[_] = if runner::is_nextest() { &[libc::SIGTERM, libc::SIGINT] } else { &[libc::SIGTERM] };
+    let watched = UnixStream::pair().and_then(|(reader, writer)| {
+        threads::spawn("peer-signals", move || terminate(reader)).map(|_| sys::defer_signals(signals, writer))
+    });
+    if let Err(error) = watched {
+        report::problems(&[format!("cannot watch signals: {error}; SIGTERM will leave no report")]);
+    }
+    Cancel::default()
+});
+
+/// Runs and reports a test. After a signal it does not return, since libtest would start the next test.
+pub(super) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
+    let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    *count() += 1;
+    let result = test(&CANCEL);
+    *count() -= 1;
+    REPORTED.notify_all();
+    while CANCEL.is_interrupted() {
+        std::thread::park();
+    }
+    result
+}
+
+fn terminate(mut signals: UnixStream) {
+    let mut signal = [0];
+    if signals.read_exact(&mut signal).is_ok() {
+        CANCEL.interrupt();
+        let count = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
+        sys::die_of(signal[0].into());
+        sys::exit_now(128 + i32::from(signal[0]));
+    }
+}
