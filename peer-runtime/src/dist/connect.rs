@@ -181,7 +181,7 @@ pub(super) async fn accept(own: &Identity, peers: &Mutex<Peers>, stream: TcpStre
         return Ok(None);
     }
     let ours = handshake::challenge();
-    socket::write(&stream, &Introduction::message(own, Some(ours))).await?;
+    socket::write(&stream, &Introduction::message(own, Some((ours, theirs.capabilities)))).await?;
     let reply = socket::read(&stream).await?;
     let Some(challenge) = handshake::check_reply(own.cookie_for(&theirs.name), ours, &reply) else { return Ok(None) };
     let attempt = admitted.attempt;

@@ -110,11 +110,13 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    /// The message by which this node introduces itself.
-    pub(crate) fn message(own: &Identity, challenge: Option<u32>) -> Vec<u8> {
+    /// The message by which this node introduces itself. If it accepts, it has a challenge, and knows the caller.
+    pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
         let mut out = vec![b'N'];
-        out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD).to_be_bytes());
-        out.extend(challenge.iter().flat_map(|challenge| challenge.to_be_bytes()));
+        // A caller accepts its new name only if this flag comes back.
+        let echoed = challenge.map_or(0, |(_, caller)| caller.0 & Capabilities::NAME_ME.0);
+        out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD | echoed).to_be_bytes());
+        out.extend(challenge.iter().flat_map(|(challenge, _)| challenge.to_be_bytes()));
         out.extend(own.creation.to_be_bytes());
         let name = own.name.as_str().as_bytes();
         out.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
@@ -196,7 +198,7 @@ mod tests {
             Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned(), cookies: Vec::new() };
         let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
         assert_eq!((read.name.clone(), read.challenge, read.fault()), (own.name.clone(), None, None));
-        let read = Introduction::read(&Introduction::message(&own, Some(17)), true).unwrap();
+        let read = Introduction::read(&Introduction::message(&own, Some((17, read.capabilities))), true).unwrap();
         assert_eq!((read.name, read.challenge), (own.name, Some(17)));
 
         let reply = reply("monster", 17, 18);
@@ -219,7 +221,7 @@ mod tests {
     #[test]
     fn no_bytes_break_it() {
         let own = Identity { name: Atom::new("a@b"), creation: 9, cookie: String::new(), cookies: Vec::new() };
-        let whole = Introduction::message(&own, Some(1));
+        let whole = Introduction::message(&own, Some((1, Capabilities::SPAWN)));
         for cut in 0..whole.len() {
             assert_eq!(Introduction::read(&whole[..cut], true), None);
             assert_eq!(check_reply("", 1, &whole[..cut]), None);

@@ -142,7 +142,7 @@ pub(crate) fn dial(request: &mut SpawnRequest, addresses: &[SocketAddr]) {
     add_flags(request, ["-origin", &ips.join(","), &first.port().to_string()]);
 }
 
-/// Adds flags behind `-user peer`: before those of earlier calls and of the user, which so override them.
+/// Adds flags behind `-user peer`: before those of earlier calls and of the user.
 pub(crate) fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Item: Into<OsString>>) {
     const JOINED: &str = "-user peer";
     let (args, flags) = (&mut request.args, flags.into_iter().map(Into::<OsString>::into));

@@ -112,8 +112,13 @@ impl Release {
         self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
     }
 
-    /// The content of `vm.args` behind the flags of `env.sh`, without [`REPLACED`].
-    pub(crate) fn vm_args(&self, mut all: Vec<Flag>, env: &[(OsString, EnvValue)]) -> Result<String, String> {
+    /// The content of `vm.args` behind the flags of `env.sh`, without [`REPLACED`] and the parameters that are `given`.
+    pub(crate) fn vm_args(
+        &self,
+        mut all: Vec<Flag>,
+        given: &[Flag],
+        env: &[(OsString, EnvValue)],
+    ) -> Result<String, String> {
         let path = variable(env, "RELEASE_VM_ARGS").or_else(|| variable(env, "VMARGS_PATH"));
         let text = self.content("vm.args", path, env)?.unwrap_or_default();
         all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
@@ -122,6 +127,16 @@ impl Release {
         }
         let mut all = flags::expand(all)?;
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
+        // Of two values for a parameter of an application, `erl` may take the first.
+        let applications = self.applications();
+        for Flag { name, values } in &mut all {
+            if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {
+                let keys =
+                    || given.iter().filter(|flag| flag.name == *name).flat_map(|flag| flag.values.iter().step_by(2));
+                *values =
+                    values.chunks(2).filter(|pair| !keys().any(|key| *key == pair[0])).flatten().cloned().collect();
+            }
+        }
         Ok(flags::write(&all))
     }
 

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
@@ -42,11 +43,13 @@ impl Settings {
         self.all(name).next().is_some()
     }
 
-    /// The last value of a flag, or of a kernel parameter.
+    /// The value of a flag, or of a kernel parameter. While `erl` boots, the first of several counts, but the last for a
+    /// parameter that has a default.
     fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
         let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
         let parameters = parameters.filter(|[key, _]| key == name).map(|[_, value]| value);
-        let value = self.all(name).filter_map(<[_]>::first).chain(parameters).last();
+        let mut values = self.all(name).filter_map(<[_]>::first).chain(parameters);
+        let value = if name == "net_ticktime" { values.last() } else { values.next() };
         value.map(|value| value.parse().map_err(|_| format!("`{name} {value}` has an invalid value"))).transpose()
     }
 
@@ -74,8 +77,7 @@ impl Settings {
         let epmd_port = std::env::var("ERL_EPMD_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(EPMD_PORT);
         let mut options = dist::node().name(name).epmd_port(epmd_port).cookie(self.cookie()?);
         if let Some(seconds) = self.value::<u32>("net_ticktime")? {
-            // `erl` rounds up to four ticks of whole seconds.
-            options = options.ticktime(SHORTEST_TICKTIME * seconds.div_ceil(4).max(1));
+            options = options.ticktime(Duration::from_secs(seconds.into()).max(SHORTEST_TICKTIME));
         }
         for values in self.all("-setcookie") {
             if let [node, cookie] = values {

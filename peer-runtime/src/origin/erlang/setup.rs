@@ -24,7 +24,8 @@ pub(super) fn name_elsewhere(request: &mut SpawnRequest, name: &str, options: &S
     let flag = if has_long_name(options) == Some(true) { "-name" } else { "-sname" };
     let name = options.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}"));
     add_flags(request, [flag, &name]);
-    if matches!(options.host.as_deref(), Some("localhost" | "127.0.0.1")) {
+    let is_given = request.args.iter().any(|arg| arg == "inet_dist_use_interface");
+    if !is_given && matches!(options.host.as_deref(), Some("localhost" | "127.0.0.1")) {
         add_flags(request, ["-kernel", "inet_dist_use_interface", "loopback"]);
     }
 }
@@ -69,7 +70,9 @@ impl Setup<'_> {
                 self.set(&name, value);
             }
         }
-        self.add_file("-args_file", "peer_vm.args", release.vm_args(script_flags, &self.request.env)?.as_bytes())?;
+        let given = launch::given_flags(&self.request.args, &self.options.env);
+        let vm_args = release.vm_args(script_flags, &given, &self.request.env)?;
+        self.add_file("-args_file", "peer_vm.args", vm_args.as_bytes())?;
         if let Some(config) = release.config(&self.request.env)? {
             // A copy, since Elixir may write the result of `config/runtime.exs` into it.
             self.add_file("-config", "sys.config", &config)?;
