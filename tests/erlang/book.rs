@@ -1,6 +1,6 @@
 //! The examples of the book that need Erlang. The doctests only compile them, so that they pass without it.
 
-use peer::erlang::{self, Atom, Class, Erlang};
+use peer::erlang::{self, Atom, Caller, Class, Erlang};
 use peer::prelude::*;
 
 use crate::installed::installed;
@@ -69,6 +69,22 @@ async fn erlang_sends_a_message() -> peer::Result {
     let _: Atom = beam.eval(format!("{{inbox, {}}} ! hello", node.name())).await?;
     assert_eq!(inbox.receive::<Atom>(Duration::from_secs(5)).await?, "hello");
     Ok(())
+}
+
+#[peer_test]
+async fn rust_answers_a_genserver_call() -> peer::Result {
+    installed("elixir", "elixir");
+    let node = erlang::node().start().await?;
+    let mut stock = node.process();
+    stock.register("stock")?;
+    let server = tokio::spawn(async move {
+        let (caller, item): (Caller, String) = stock.receive_call(Duration::from_secs(30)).await?;
+        stock.reply(&caller, &item.len()).await
+    });
+    let shop = ct_peer!({ erlang: Erlang::new().elixir().cluster(&node) }).await?;
+    let call = format!(r#"GenServer.call({{:stock, :"{}"}}, "tea")"#, node.name().as_str());
+    assert_eq!(shop.eval::<u32>(call).await?, 3);
+    Ok(server.await??)
 }
 
 #[remote(erlang = "ledger")]

@@ -8,8 +8,12 @@ mod distribution;
 #[path = "../programs/installed.rs"]
 #[allow(dead_code, reason = "other targets use the rest of it")]
 mod installed;
+mod like_erl;
 mod origin;
 mod peers;
+mod prefix;
+mod releases;
+mod sockets;
 #[path = "../it/support/mod.rs"]
 #[allow(dead_code, unused_imports, unused_macros, reason = "other targets use the rest of it")]
 mod support;

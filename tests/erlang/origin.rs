@@ -9,7 +9,12 @@ use serde::Deserialize;
 use crate::installed::installed;
 use crate::support::{command, run};
 
-const CONNECTIONS: [Connection; 3] = [Connection::StandardIo, Connection::Tcp(0), Connection::Distribution];
+mod data;
+mod hangs;
+mod settings;
+mod signals;
+
+pub(crate) const CONNECTIONS: [Connection; 3] = [Connection::StandardIo, Connection::Tcp(0), Connection::Distribution];
 
 fn erlang(connection: Connection) -> StartOptions {
     installed("erl", "erlang-base");
@@ -169,6 +174,9 @@ async fn a_node_reads_what_the_test_feeds() -> peer::Result {
         assert_eq!(node.eval::<String>("io:get_line(\"> \")").await?, "first\n");
         let read = node.eval::<(Atom, (Atom, u8))>("io:read(\"\")").await?;
         assert_eq!(read.1, (Atom::new("foo"), 1));
+        node.input("second\n")?;
+        let line = "io:setopts([binary]), io:setopts([list]), io:get_line(user, \"\")";
+        assert_eq!(node.eval::<Term>(line).await?.to_string(), r#""second\n""#);
         node.end_input()?;
         assert_eq!(node.eval::<Atom>("io:get_line(\"\")").await?, "eof");
     }

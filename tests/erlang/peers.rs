@@ -2,15 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
+use peer::erlang::{Erlang, Term};
 use peer::prelude::*;
 
 use crate::installed::installed;
-use crate::support::{example, says};
+use crate::support::{DEADLINE, example, says};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/erlang");
 
 /// Ignores the test; with `CI`, it fails.
-fn missing(why: &str) -> ! {
+pub(crate) fn missing(why: &str) -> ! {
     assert!(std::env::var_os("CI").is_none(), "{why}");
     peer::skip(why)
 }
@@ -60,9 +61,9 @@ async fn rust_nodes_pass_the_cases_of_otp_29() -> peer::Result {
 }
 
 /// Runs a text of Erlang in a node that is an origin itself.
-async fn from_erlang(code: &str) -> peer::Result<peer::erlang::Term> {
+async fn from_erlang(code: &str) -> peer::Result<Term> {
     installed("erl", "erlang-base");
-    let erl = peer::start_link(StartOptions::new().erlang(peer::erlang::Erlang::new())).await?;
+    let erl = peer::start_link(StartOptions::new().erlang(Erlang::new())).await?;
     let node = example("peer_node");
     let dump = peer::priv_dir()?.join("dump");
     let code = code.replace("NODE", &format!("{node:?}")).replace("FILE", &format!("{dump:?}"));
@@ -105,6 +106,29 @@ async fn peer_otp_is_a_switch() -> peer::Result {
     // A peer ends with its standard input, and prints through its origin.
     assert!(peer::start_link(options("Yes")).await.unwrap_err().is_boot_failed());
     says(peer::start_link(options("perhaps")).await.unwrap_err(), &["PEER_OTP", "perhaps"]);
+    Ok(())
+}
+
+#[peer_test(weight = 3, leaks = "report")]
+async fn native_records_are_terms_and_structs() -> peer::Result {
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Point {
+        x: u8,
+        y: String,
+    }
+    let [debian, release] = debian_prefix("sid");
+    let module = r#"Forms = ["-module(geo).", "-export([new/0]).", "-record #point{x, y}.", "new() -> #point{x = 1, y = two}."],
+        {ok, geo, Code} = compile:forms([element(2, erl_parse:parse_form(element(2, erl_scan:string(F)))) || F <- Forms]),
+        {module, geo} = code:load_binary(geo, "", Code), ok"#;
+    for connection in [Connection::StandardIo, Connection::Distribution] {
+        let exec = (&debian, [release.as_path(), "erl".as_ref()]);
+        let node = ct_peer!({ erlang: Erlang::new(), exec: exec, connection: connection }).await?;
+        let () = node.eval(module).timeout(DEADLINE).await?;
+        assert_eq!(node.apply::<Point, _>("geo", "new", ()).await?, Point { x: 1, y: "two".to_owned() });
+        let record: Term = node.apply("geo", "new", ()).await?;
+        assert_eq!(record.to_string(), "#geo:point{x = 1,y = two}");
+        assert_eq!(node.apply::<Term, _>("erlang", "hd", ([&record],)).await?, record);
+    }
     Ok(())
 }
 
