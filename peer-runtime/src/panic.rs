@@ -5,16 +5,20 @@
 
 mod frames;
 mod hook;
+mod list;
+mod logged;
 mod payload;
 mod remote;
 
-pub(crate) use frames::Frames;
+pub(crate) use frames::{Frames, users_location};
 #[cfg(feature = "erlang")]
 pub(crate) use hook::last;
 pub(crate) use hook::{
     BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught, printed_location,
     record_panics, when_and_where,
 };
+pub(crate) use list::{LIST, Listed};
+pub(crate) use logged::logged;
 pub(crate) use payload::{Skip, message, quietly};
 pub use remote::RemotePanic;
 pub(crate) use remote::{REMOTE_BACKTRACE, RemoteBacktrace, caught, caught_at};

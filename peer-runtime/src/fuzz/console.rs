@@ -2,6 +2,7 @@
 
 use super::stream::{Cuts, checked};
 use crate::origin::last_output::Tail;
+use crate::panic::{Listed, logged, users_location};
 use crate::scope::console::Console;
 
 /// The frame limit: as long as a frame that a test would send.
@@ -15,6 +16,7 @@ pub fn console(input: &[u8]) -> bool {
     let found = checked(false, LIMIT, bytes, cuts.clone());
     let text = found.text();
     check_lines(&text, longest, cuts.clone());
+    check_panics(&String::from_utf8_lossy(&text));
     check_tail(&text, usize::from(keeps), cuts, 1 + usize::from(last));
     !text.is_empty() && found.frames().next().is_some()
 }
@@ -62,4 +64,13 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
     assert_eq!(tail.lines(usize::MAX), end.lines().collect::<Vec<_>>().join("\n"));
     let some = tail.lines(count);
     assert!(some.split('\n').count() <= count + 1, "{count} lines were asked for: {some}");
+}
+
+/// What is read of a panic must be a part of the text.
+fn check_panics(text: &str) {
+    for line in ["", "panicked at ", "panic.file=", "panic.location="].map(|start| start.to_owned() + text) {
+        assert!(logged(&line, &[]).is_none_or(|(_, message)| line.contains(message)));
+    }
+    assert!(Listed::parse(text, std::time::UNIX_EPOCH).is_none_or(|panic| text.contains(panic.location)));
+    assert!(users_location(text).is_none_or(|location| text.contains(&location)));
 }

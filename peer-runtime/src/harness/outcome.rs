@@ -3,6 +3,7 @@
 mod attempt;
 mod fault;
 mod first_cause;
+mod node_panics;
 mod peers;
 mod rank_failure;
 mod verdict;

@@ -40,14 +40,23 @@ fn parse(backtrace: &str) -> Vec<StackFrame> {
     let mut frames: Vec<StackFrame> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         match (line.strip_prefix("at "), frames.last_mut()) {
-            (Some(location), Some(frame)) => frame.location = Some(location.trim_start_matches("./").to_owned()),
+            (Some(location), Some(frame)) => {
+                *frame = StackFrame::at(frame.function.clone(), location.trim_start_matches("./"), "")
+            }
             _ => {
                 let function = line.split_once(": ").map_or(line, |(_, function)| function).to_owned();
-                frames.push(StackFrame { function, location: None });
+                frames.push(StackFrame::of_library(function));
             }
         }
     }
     frames
+}
+
+/// The source location of the user's innermost frame in the text of a backtrace, outside of any panic hook.
+pub(crate) fn users_location(backtrace: &str) -> Option<String> {
+    let frames = parse(backtrace);
+    let hook = frames.iter().position(|frame| frame.function.contains("rust_begin_unwind")).unwrap_or(0);
+    frames.into_iter().skip(hook).find(StackFrame::is_of_user)?.location
 }
 
 fn is_caught(frames: &[StackFrame]) -> bool {
@@ -119,9 +128,9 @@ mod tests {
     fn a_panic_is_caught_by_the_first_function_that_catches() {
         let std = "/rustc/1/library/std/src/panic.rs:1:1";
         let frames = |frames: &[(&str, &str)]| {
-            let frame = |(function, location): &(&str, &str)| StackFrame {
-                function: (*function).to_owned(),
-                location: Some((*location).to_owned()).filter(|location| !location.is_empty()),
+            let frame = |(function, location): &(&str, &str)| match *location {
+                "" => StackFrame::of_library((*function).to_owned()),
+                _ => StackFrame::at((*function).to_owned(), location, ""),
             };
             frames.iter().map(frame).collect::<Vec<_>>()
         };

@@ -9,6 +9,7 @@ use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
 use super::frames::{self, Frames};
+use super::list::{LIST, Listed};
 use super::payload;
 use crate::failure;
 use crate::mutex::{Condvar, Mutex};
@@ -69,8 +70,11 @@ pub(crate) fn last() -> Option<String> {
     RECORDS.lock().back().map(|record| format!("panicked at {}: {}", record.location, record.message))
 }
 
-/// The backtrace of the panic with this number; empty if newer panics have replaced its record.
+/// The backtrace of the panic with this number; empty if newer panics have replaced its record. For [`LIST`], all records.
 pub(crate) fn backtrace(number: u64) -> String {
+    if number == LIST {
+        return RECORDS.lock().iter().map(|it| Listed::line(it.number, it.at, &it.location, &it.message)).collect();
+    }
     let frames = RECORDS.lock().iter().find(|record| record.number == number).map(|record| record.frames.clone());
     frames.map(|frames| frames.own()).unwrap_or_default()
 }

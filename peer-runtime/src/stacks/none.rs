@@ -1,6 +1,6 @@
 //! Without the feature `stacks`, nothing is known.
 
-use super::{Functions, NodeStacks};
+use super::view::{Functions, Hang, NodeStacks};
 use crate::wire::crash::CrashNotice;
 
 #[derive(Clone, Default)]
@@ -19,8 +19,10 @@ impl Stacks {
         true
     }
 
-    pub(crate) fn blocked(&self, _: &Functions, _: &str) -> Option<String> {
-        None
+    pub(crate) fn inspect(&self, _: bool) {}
+
+    pub(crate) fn hang(&self, _: &str) -> Hang {
+        Hang::default()
     }
 
     pub(crate) fn running(&self, _: &Functions) -> Vec<(String, String, String)> {
@@ -67,5 +69,13 @@ impl OwnThread {
 
     pub(crate) fn path(self) -> Option<String> {
         None
+    }
+}
+
+pub(crate) struct Watch;
+
+impl Watch {
+    pub(crate) fn start(_: impl Fn() -> Vec<u32>) -> Self {
+        Self
     }
 }

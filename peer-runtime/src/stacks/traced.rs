@@ -1,26 +1,40 @@
 //! What the feature `stacks` adds.
 
+mod actor;
+mod evidence;
+mod graph;
+mod inspect;
+mod memory;
 mod module;
 mod names;
 mod place;
+mod progress;
 mod sample;
 mod sampled;
+mod sections;
+mod sockets;
+mod symbols;
+mod tasks;
 mod thread;
+mod unanswered;
+mod units;
 mod unwind;
 mod waits;
 
 use std::fs;
 use std::sync::Arc;
 
+use names::Lines;
 pub(crate) use sample::Sample;
 use sample::{Copied, ThreadSample};
-use sampled::Sampled;
+use sampled::{Node, Sampled};
+pub(crate) use unanswered::Watch;
 
-use super::{Functions, NodeStacks};
+use super::view::{Functions, Hang, NodeStacks};
 use crate::codec;
 use crate::stack_frame::StackFrame;
 use crate::sys;
-use crate::timeouts::{Deadline, STOPPED};
+use crate::timeouts::{Deadline, STOPPED, TASKS};
 use crate::wire::crash::CrashNotice;
 
 /// The stacks of several nodes at one moment.
@@ -41,14 +55,19 @@ impl Stacks {
                 }
             };
             let sample = traced.or_else(copied)?;
-            Some((node, sample))
+            Some(Node { name: node, pid, sample })
         });
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
-    /// Says which node does not answer, and where it is. `failure` is the failure of the test.
-    pub(crate) fn blocked(&self, functions: &Functions, failure: &str) -> Option<String> {
-        waits::blocked(&self.0, functions, failure)
+    /// Reads the tasks of the nodes, which must still run, and ranks them with the threads. An interrupt leaves less time.
+    pub(crate) fn inspect(&self, is_interrupted: bool) {
+        self.0.inspect(if is_interrupted { TASKS / 5 } else { TASKS });
+    }
+
+    /// What may keep the nodes from answering. `failure` is the failure of the test.
+    pub(crate) fn hang(&self, failure: &str) -> Hang {
+        waits::hang(&self.0, failure)
     }
 
     /// The remote functions that the nodes run: the node, the function, and where it is.
@@ -58,7 +77,7 @@ impl Stacks {
 
     /// The threads and tasks of each node.
     pub(crate) fn nodes(&self) -> Vec<NodeStacks> {
-        self.0.threads().map(|(node, threads)| sampled::view(node, threads)).collect()
+        self.0.views()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -99,7 +118,7 @@ impl OwnStack {
 
     /// Says where the user's code was, and who had called it.
     pub(crate) fn path(self) -> Option<String> {
-        place::path(&frames(&Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
+        place::path(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
     }
 }
 
@@ -115,6 +134,7 @@ impl OwnThread {
     /// Says where the user's code is in this thread, and who has called it.
     pub(crate) fn path(self) -> Option<String> {
         place::path(&frames(
+            Lines::OfUser,
             &Sample::copied(std::process::id(), vec![ThreadSample::of_own(self.0, Deadline::after(STOPPED))?]).ok()?,
         )?)
     }
@@ -123,15 +143,15 @@ impl OwnThread {
 /// Says where the user's code was in a thread that crashed. Also returns what a crash dump has besides: the memory of the
 /// process, and all frames of the thread.
 pub(crate) fn describe(crash: &Sample) -> (Option<String>, String) {
-    let frames = frames(crash).unwrap_or_default();
+    let frames = frames(Lines::All, crash).unwrap_or_default();
     let status = |name| crash.status(name).unwrap_or("unknown");
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
     text.extend(frames.iter().map(sampled::line));
-    (place::place(&frames), text)
+    (place::place(if crash.has_overflowed() { place::recursion(&frames) } else { &frames }), text)
 }
 
 /// The frames of its first thread.
-fn frames(sample: &Sample) -> Option<Vec<StackFrame>> {
-    Some(unwind::threads(&[sample]).pop()?.pop()?.frames)
+fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
+    Some(unwind::threads(sample, lines).pop()?.frames)
 }

@@ -24,3 +24,32 @@ pub(crate) struct Stack {
     /// the user's code.
     pub(crate) frames: Vec<StackFrame>,
 }
+
+/// What a node may be doing for its origin.
+#[cfg_attr(not(feature = "stacks"), expect(dead_code, reason = "nothing looks for them"))]
+pub(crate) struct Functions {
+    /// The paths of all remote functions.
+    pub(crate) remote: Vec<String>,
+    /// The node and the path of each function that was called and has not returned.
+    pub(crate) in_flight: Vec<(String, String)>,
+}
+
+/// What may keep nodes from answering. Each text begins with the name of its node.
+#[derive(Default)]
+pub(crate) struct Hang {
+    pub(crate) stopped: Option<String>,
+    pub(crate) deadlock: Option<String>,
+    /// The strongest evidence first.
+    pub(crate) suspects: Vec<Suspect>,
+    /// Whether a node leaves a request unread, or does not notice that a client has given up.
+    pub(crate) ignores_client: bool,
+}
+
+/// A thread or a task that looks stuck.
+pub(crate) struct Suspect {
+    pub(crate) text: String,
+    /// Its source location, and those of the threads and tasks that it waits for.
+    pub(crate) locations: Vec<String>,
+    /// Whether the evidence is enough to blame it for a time-out.
+    pub(crate) is_strong: bool,
+}

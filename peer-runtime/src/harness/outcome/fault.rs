@@ -9,8 +9,22 @@ use crate::error::Error;
 use crate::harness::declare::BodyError;
 use crate::leak::Leak;
 use crate::scope::Panicked;
-use crate::timeouts;
 use crate::unexpected_exit::UnexpectedExit;
+use crate::{timeouts, truncate};
+
+/// How clients say that they gave up. A socket's time-out is `EAGAIN`.
+const TIMEOUTS: [&str; 10] = [
+    "timed out",
+    "timedout",
+    "timeout",
+    "time-out",
+    " within ",
+    " in time",
+    "elapsed",
+    "deadline",
+    "wouldblock",
+    "temporarily unavailable",
+];
 
 /// Why an attempt of a test or a hook did not pass.
 #[derive(Clone, Debug)]
@@ -83,11 +97,16 @@ impl Fault {
 
     /// Whether the test waited for something that did not happen in time.
     pub(crate) fn is_timeout(&self) -> bool {
+        let says_so = || {
+            let text = truncate::text(&self.innermost().to_string()).to_lowercase();
+            TIMEOUTS.iter().any(|words| text.contains(words))
+        };
         match self.innermost() {
             Self::TimedOut(_) | Self::Interrupted => true,
-            Self::Returned(error) => error.error().is_some_and(|error| error.is_timeout() || error.is_barrier()),
-            // The text of each time-out of this crate has one of these.
-            Self::Panicked(panic) => [" within ", "timed out after "].iter().any(|text| panic.message.contains(text)),
+            Self::Returned(error) => {
+                error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
+            }
+            Self::Panicked(_) => says_so(),
             _ => false,
         }
     }

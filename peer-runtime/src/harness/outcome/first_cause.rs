@@ -1,11 +1,22 @@
-//! Finds what went wrong on a node before a test failed.
+//! Chooses the cause of a failure by the evidence: a crash, a deadlock, a recent panic, or a thread or task that hangs.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::fault::Fault;
 use super::peers::Peers;
 use crate::harness::declare::BodyError;
-use crate::scope::{Line, Scope};
+use crate::reason::Reason;
+use crate::scope::{Line, PrintedPanic, Scope};
+use crate::setting;
+use crate::stacks::{Hang, Suspect};
+use crate::timeouts::{self, RECENT_PANIC};
+
+/// How many candidates are listed, and how many survived panics.
+const LISTED: usize = 3;
+
+/// Errors that follow from an earlier panic in the same process.
+const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
 
 /// The first thing that went wrong on a node before a test failed: a panic, an exit that the test did not ask for, or a
 /// node that hangs.
@@ -31,6 +42,9 @@ impl Fault {
 }
 
 impl FirstCause {
+    /// Begins a list of candidates.
+    pub(crate) const UNKNOWN: &str = "the cause is unknown; candidates:";
+
     /// The node that it blames. `None` if it only lists candidates, or says where the test waited.
     pub(crate) fn node(&self) -> Option<&str> {
         Some(self.what.strip_prefix('`')?.split_once('`')?.0)
@@ -42,67 +56,178 @@ impl FirstCause {
         words.filter(|word| word.contains(".rs:")).collect()
     }
 
-    /// Returns the cause, and notes on weaker evidence.
+    /// Returns the cause, and notes on weaker evidence. Leaves out events that the test knows of or that `fault` mentions.
     pub(crate) fn find(
         scope: &Scope,
-        (peers, _): (&Peers, &[Line]),
+        (peers, output): (&Peers, &[Line]),
         fault: &Fault,
         failed_at: Instant,
     ) -> (Option<Self>, Vec<String>) {
-        (Self::of_event(scope, peers, fault, failed_at).or_else(|| Self::of_hang(peers, fault)), Vec::new())
-    }
-
-    /// Finds the earliest event in this scope and those around it that may have caused `fault`. Leaves out events that
-    /// the test knows of or that `fault` mentions.
-    fn of_event(scope: &Scope, peers: &Peers, fault: &Fault, failed_at: Instant) -> Option<Self> {
-        if !matches!(
-            fault.innermost(),
-            Fault::Panicked(_) | Fault::Returned(_) | Fault::Rank(_) | Fault::Boot(_) | Fault::TimedOut(_)
-        ) {
-            return None;
+        use Fault::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
+        if !matches!(fault.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted) {
+            return (None, Vec::new());
         }
         let (text, location) = (fault.to_string(), fault.location().unwrap_or_default());
-        let exits: Vec<_> = scope
-            .and_outer()
-            .flat_map(|scope| scope.incidents().unknown_exits())
-            .filter(|exit| exit.at <= failed_at)
-            .collect();
         // A panic that the test received may have left a lock that later calls cannot take.
-        let all = if text.contains("PoisonError") { Scope::printed_panics } else { Scope::unknown_panics };
-        let panics = scope
-            .and_outer()
-            .flat_map(all)
-            // A panic in a group before the test started did not cause its failure.
-            .filter(|panic| panic.at >= scope.since())
-            .filter(|panic| panic.location != location && !text.contains(&panic.location))
-            .filter(|panic| !peers.caught.iter().any(|(node, at)| (node, at) == (&panic.node, &panic.location)));
-        let panic = panics.min_by_key(|panic| panic.at).filter(|panic| panic.at <= failed_at);
-        let exit = exits.iter().min_by_key(|exit| exit.at);
-        let (at, what) = match (panic, exit) {
-            (Some(panic), exit) if exit.is_none_or(|exit| panic.at <= exit.at) => {
-                let end = exits.iter().find(|exit| exit.node == panic.node).map(|exit| format!(" ({})", exit.reason));
-                (panic.at, panic.to_string() + &end.unwrap_or_default())
-            }
-            (_, exit) => exit.map(|exit| (exit.at, exit.to_string()))?,
-        };
-        Some(Self { what, before: Some(failed_at.saturating_duration_since(at)) })
+        let mut panics = peers.panics.of_test(scope, output, text.contains("PoisonError"));
+        panics.retain(|panic| panic.at <= failed_at && panic.location != location && !text.contains(&panic.location));
+        let hang = peers.stacks.hang(&text);
+        let has_waited = fault.is_timeout() || hang.ignores_client;
+        let evidence = Evidence { peers, output, text, failed_at, panics, hang, has_waited };
+        let cause = evidence.exit(scope).or_else(|| evidence.of_running_nodes());
+        let notes = evidence.notes(cause.as_ref().map_or("", |cause| &cause.what));
+        (cause, notes)
     }
 
-    /// Finds the node that hung when the test timed out with `fault`.
-    pub(crate) fn of_hang(peers: &Peers, fault: &Fault) -> Option<Self> {
-        if !fault.is_timeout() {
-            return None;
-        }
-        let text = fault.to_string();
-        let blocked = peers.stacks.blocked(&peers.functions(), &text);
-        let waits = || {
-            let awaits = || peers.awaits.iter();
-            // The failure may name one of several nodes that wait.
-            let named = awaits().find(|(node, ..)| text.contains(node.as_str()));
-            let (node, function, place) = named.or_else(|| awaits().next())?;
-            Some(format!("`{node}` still runs `{function}`, {place}"))
-        };
-        let itself = || Some(format!("the test was still waiting {}", peers.place.as_ref()?));
-        Some(Self { what: blocked.or_else(waits).or_else(itself)?, before: None })
+    fn lasting(what: String) -> Self {
+        Self { what, before: None }
     }
+}
+
+struct Evidence<'a> {
+    peers: &'a Peers,
+    output: &'a [Line],
+    /// The failure that the test saw.
+    text: String,
+    failed_at: Instant,
+    /// Oldest first.
+    panics: Vec<PrintedPanic>,
+    hang: Hang,
+    /// Whether the test, or another client, waited in vain.
+    has_waited: bool,
+}
+
+impl Evidence<'_> {
+    /// The first exit that the test did not ask for, with the panic that led to it. A crash outranks any other panic.
+    fn exit(&self, scope: &Scope) -> Option<FirstCause> {
+        let exits = scope.and_outer().flat_map(|scope| scope.incidents().unknown_exits());
+        let exit = exits.filter(|exit| exit.at <= self.failed_at).min_by_key(|exit| (!exit.is_crash(), exit.at))?;
+        // After a panic, a process exits or aborts. Another signal has another reason.
+        let may_follow_panic = !matches!(exit.reason, Reason::Killed(signal) if signal != libc::SIGABRT);
+        let is_named =
+            |panic: &PrintedPanic| exit.explanation.as_ref().is_some_and(|text| text.contains(&panic.location));
+        let mut own =
+            self.panics.iter().filter(|panic| may_follow_panic && panic.node == exit.node && panic.at <= exit.at);
+        if let Some(panic) = own.find(|panic| exit.at - panic.at <= RECENT_PANIC || is_named(panic)) {
+            return Some(self.of_panic(panic, &format!(" ({})", exit.reason)));
+        }
+        // A tool may just have finished its work.
+        let stronger = (!exit.is_crash()).then(|| self.proof().or_else(|| self.panic_within(RECENT_PANIC))).flatten();
+        stronger.or_else(|| Some(FirstCause { what: exit.to_string(), before: Some(self.failed_at - exit.at) }))
+    }
+
+    fn of_running_nodes(&self) -> Option<FirstCause> {
+        let recent = if is_consequence(&self.text) { Duration::MAX } else { RECENT_PANIC };
+        let certain = self.proof().or_else(|| self.panic_within(recent));
+        if certain.is_some() || !self.has_waited {
+            return certain;
+        }
+        let stated = stated_wait(&self.text);
+        let during_wait = stated.and_then(|wait| self.panic_within(wait.saturating_add(RECENT_PANIC)));
+        let strong = self.hang.suspects.first().filter(|suspect| suspect.is_strong);
+        let running = self.peers.running();
+        let names = |node: &str, function: &str| (self.text.contains(function), self.text.contains(node));
+        let call = running.iter().min_by_key(|(node, function, _)| std::cmp::Reverse(names(node, function)));
+        // A call that the test waits for says more than a suspect. A cast may run a whole server.
+        let in_flight = self.peers.functions().in_flight;
+        let call = call
+            .filter(|(node, function, _)| strong.is_none() || in_flight.contains(&(node.clone(), function.clone())));
+        let call = call.map(|(node, function, path)| format!("`{node}` still runs `{function}`, {path}"));
+        let head = call.or_else(|| Some(strong?.text.clone())).map(FirstCause::lasting);
+        let itself = || Some(FirstCause::lasting(format!("the test was still waiting {}", self.peers.place.as_ref()?)));
+        let Some(mut cause) = during_wait.or(head).or_else(itself) else {
+            let candidates = self.candidates("", stated.is_none());
+            return (!candidates.is_empty())
+                .then(|| FirstCause::lasting(format!("{}{candidates}", FirstCause::UNKNOWN)));
+        };
+        let candidates = self.candidates(&cause.what, stated.is_none());
+        if !candidates.is_empty() {
+            cause.what += &format!("\nother candidates:{candidates}");
+        }
+        Some(cause)
+    }
+
+    /// What is wrong whatever the test saw.
+    fn proof(&self) -> Option<FirstCause> {
+        self.hang
+            .stopped
+            .clone()
+            .filter(|_| self.has_waited)
+            .or_else(|| self.hang.deadlock.clone())
+            .map(FirstCause::lasting)
+    }
+
+    fn panic_within(&self, time: Duration) -> Option<FirstCause> {
+        self.panics.iter().find(|panic| self.failed_at - panic.at <= time).map(|panic| self.of_panic(panic, ""))
+    }
+
+    /// Blames a panic, or the earlier one from which it follows.
+    fn of_panic(&self, panic: &PrintedPanic, end: &str) -> FirstCause {
+        let is_original = |it: &&PrintedPanic| !it.message.as_deref().is_some_and(is_consequence);
+        let panic = self
+            .panics
+            .iter()
+            .filter(|it| it.node == panic.node && it.at <= panic.at)
+            .rfind(is_original)
+            .unwrap_or(panic);
+        FirstCause {
+            what: self.peers.panics.describe(panic, self.output, end),
+            before: Some(self.failed_at - panic.at),
+        }
+    }
+
+    /// The panics that `said` does not mention, newest first, each location once.
+    fn other_panics(&self, said: &str) -> impl Iterator<Item = String> {
+        let mut seen = BTreeSet::new();
+        let panics = self
+            .panics
+            .iter()
+            .rev()
+            .filter(move |panic| !said.contains(&panic.location) && seen.insert(&panic.location));
+        panics.take(LISTED).map(|panic| {
+            let when = format!(" ({} before the failure)", timeouts::tenths(self.failed_at - panic.at));
+            self.peers.panics.describe(panic, self.output, &when)
+        })
+    }
+
+    /// Indented lines with the suspects that `said` does not mention.
+    fn candidates(&self, said: &str, with_panics: bool) -> String {
+        let is_new = |suspect: &&Suspect| suspect.locations.iter().any(|at| !said.contains(at));
+        let suspects = self.hang.suspects.iter().filter(is_new).take(LISTED).map(|suspect| suspect.text.clone());
+        let all: Vec<String> = self.other_panics(said).filter(|_| with_panics).chain(suspects).collect();
+        let lines = all.iter().flat_map(|text| text.lines()).filter(|line| !line.trim_start().starts_with("from "));
+        lines.map(|line| format!("\n  {line}")).collect()
+    }
+
+    /// What is no part of the cause that is `said`, and what could not be seen.
+    fn notes(&self, said: &str) -> Vec<String> {
+        let mut notes: Vec<String> = self.other_panics(said).collect();
+        if said.is_empty()
+            && let Some(suspect) = self.hang.suspects.first().filter(|suspect| suspect.is_strong)
+        {
+            notes.push(format!("perhaps unrelated: {}", suspect.text));
+        }
+        if self.has_waited {
+            let mut seen = BTreeSet::new();
+            for node in self.peers.stacks.nodes() {
+                notes.extend(
+                    node.notes
+                        .iter()
+                        .filter(|note| seen.insert((*note).clone()))
+                        .map(|note| format!("`{}`: {note}", node.node)),
+                );
+            }
+        }
+        notes
+    }
+}
+
+fn is_consequence(text: &str) -> bool {
+    CONSEQUENCES.iter().any(|error| text.contains(error))
+}
+
+/// How long the test waited, if its failure says so: `no reply within 5s`.
+fn stated_wait(text: &str) -> Option<Duration> {
+    let (_, rest) = text.split_once(" within ").or_else(|| text.split_once("timed out after "))?;
+    setting::duration(rest.split(|c: char| !c.is_alphanumeric() && c != '.').next()?).ok()
 }

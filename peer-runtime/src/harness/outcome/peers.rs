@@ -3,10 +3,11 @@
 use std::time::Instant;
 
 use super::fault::Fault;
+use super::node_panics::NodePanics;
 use crate::origin::Snapshot;
 use crate::registry;
 use crate::scope::Scope;
-use crate::stacks::{Functions, Stacks};
+use crate::stacks::{Functions, Stacks, Watch};
 use crate::timeouts::{Deadline, QUESTIONS};
 
 /// The peers as they were when the attempt ended.
@@ -21,8 +22,7 @@ pub(crate) struct Peers {
     pub(crate) of_groups: Vec<Snapshot>,
     /// The stacks of the running ones, if the test failed.
     pub(crate) stacks: Stacks,
-    /// The panics that their programs have caught: the node and the place.
-    pub(crate) caught: Vec<(String, String)>,
+    pub(crate) panics: NodePanics,
     /// Where the test itself was when its time was over.
     pub(crate) place: Option<String>,
     /// The async functions that were waiting then.
@@ -46,12 +46,15 @@ impl Peers {
         let Some(fault) = fault.filter(is_failure) else { return Self::of(scope) };
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::looked_at(scope, fault.is_timeout(), deadline);
-        let mut caught: Vec<_> =
-            scope.and_outer().flat_map(Scope::unknown_panics).map(|panic| (panic.node, panic.location)).collect();
-        caught.sort();
-        caught.dedup();
-        caught.retain(|(node, place)| peers.all().any(|peer| peer.name() == node && peer.has_caught(place, deadline)));
-        Self { caught, ..peers }
+        let left = deadline.left();
+        peers.stacks.inspect(matches!(fault, Fault::Interrupted));
+        Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
+    }
+
+    /// Keeps the evidence of requests that hang, for [`after`](Self::after), until the result is dropped.
+    pub(crate) fn watch(scope: &Scope) -> Watch {
+        let scope = scope.clone();
+        Watch::start(move || scope.and_outer().flat_map(Scope::peers).filter_map(|peer| peer.process()?.1).collect())
     }
 
     /// Like [`of`](Self::of), with the stacks and, if wanted, the places of async functions.

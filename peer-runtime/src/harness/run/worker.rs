@@ -179,6 +179,7 @@ impl Worker {
         }
         self.stop = Arc::new(Notify::new());
         self.number += 1;
+        let _watch = Peers::watch(&self.scope);
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let task = Task { number: self.number, job, stop, look, is_last, should_panic: self.should_panic };
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {

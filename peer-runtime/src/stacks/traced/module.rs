@@ -1,12 +1,18 @@
 //! The executables and libraries of which the frames are part.
 
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
+use std::sync::OnceLock;
 
 use object::{Object, ObjectSegment, SegmentFlags};
 
-use super::names::{Names, section};
+use super::names::{Lines, Names};
 use super::sample::Sample;
+use super::sections::{Elf, section};
+use super::symbols::Symbols;
+use super::tasks::TaskTypes;
+use super::units::Units;
 use crate::mutex::Mutex;
 use crate::stack_frame::StackFrame;
 use crate::sys;
@@ -14,35 +20,77 @@ use crate::sys;
 /// A file with code. It stays mapped and parsed until this process ends, because most failures of a run need the same
 /// files.
 pub(super) struct Module {
-    object: &'static object::File<'static>,
-    names: Mutex<Names>,
+    object: Elf,
+    symbols: OnceLock<Symbols>,
+    units: OnceLock<Units>,
+    names: OnceLock<Mutex<Names>>,
+    tasks: OnceLock<Mutex<TaskTypes>>,
+    has_hyper: OnceLock<bool>,
 }
 
 /// By device and inode.
 static MODULES: Mutex<Vec<((u64, u64), &'static Module)>> = Mutex::new(Vec::new());
 
 impl Module {
-    fn of(file: &File) -> Option<&'static Self> {
+    pub(super) fn of(file: &File) -> Option<&'static Self> {
         let metadata = file.metadata().ok()?;
         let (mut modules, id) = (MODULES.lock(), (metadata.dev(), metadata.ino()));
         if let Some((_, module)) = modules.iter().find(|(known, _)| *known == id) {
             return Some(module);
         }
         let object = &*Box::leak(Box::new(object::File::parse(sys::map_file(file).ok()?).ok()?));
-        let module = &*Box::leak(Box::new(Self { object, names: Mutex::new(Names::of(object)) }));
+        let (symbols, units, names, tasks, has_hyper) = Default::default();
+        let module = &*Box::leak(Box::new(Self { object, symbols, units, names, tasks, has_hyper }));
         modules.push((id, module));
         Some(module)
     }
 
     /// The address and the content of a section.
-    pub(super) fn section(&self, name: &str) -> Option<(std::ops::Range<u64>, &'static [u8])> {
+    pub(super) fn section(&self, name: &str) -> Option<(Range<u64>, &'static [u8])> {
         section(self.object, name)
     }
 
     /// The function at an address of the file, after those that are inlined there.
-    pub(super) fn frames(&self, address: u64) -> Vec<StackFrame> {
-        self.names.lock().frames(address)
+    pub(super) fn frames(&'static self, address: u64, lines: Lines) -> Vec<StackFrame> {
+        self.names().lock().frames(address, lines)
     }
+
+    pub(super) fn symbols(&self) -> &Symbols {
+        self.symbols.get_or_init(|| Symbols::of(self.object))
+    }
+
+    fn units(&self) -> &Units {
+        self.units.get_or_init(|| Units::of(self.object))
+    }
+
+    fn names(&'static self) -> &'static Mutex<Names> {
+        self.names.get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
+    }
+
+    pub(super) fn tasks(&'static self) -> &'static Mutex<TaskTypes> {
+        let root = self.names().lock().root.unwrap_or_default();
+        self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), root)))
+    }
+
+    /// Whether it is a Rust program without line tables. Looks at those of `main` only if `closely`.
+    pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
+        let is_rust = self.section(".comment").is_some_and(|(_, text)| String::from_utf8_lossy(text).contains("rustc"));
+        is_rust
+            && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())
+    }
+
+    pub(super) fn has_hyper(&self) -> bool {
+        *self.has_hyper.get_or_init(|| self.symbols().find(Some("hyper"), "5proto").next().is_some())
+    }
+}
+
+/// The executable of a process, and its addresses there, from its address 0.
+pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>)> {
+    let mapping = code(&sample.maps).find(|mapping| mapping.path == sample.executable.0)?;
+    let module = mapping.module(sample)?;
+    let size = module.object.segments().map(|segment| segment.address().saturating_add(segment.size())).max()?;
+    let base = mapping.base(module)?;
+    Some((module, base..base.checked_add(size)?))
 }
 
 /// A part of a file with code that is mapped into a process.

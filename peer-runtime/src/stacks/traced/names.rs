@@ -1,88 +1,115 @@
 //! Names the frames of one file.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
 
 use addr2line::Context;
-use addr2line::gimli::{Dwarf, EndianSlice, NativeEndian};
-use object::{Object, ObjectSection, SymbolMap, SymbolMapName};
+use addr2line::gimli::{DebugAranges, Dwarf, Section};
 
-use crate::stack_frame::StackFrame;
+use super::sections::{Elf, section};
+use super::symbols::{Symbols, demangled};
+use super::units::{self, Data, Unit, Units};
+use crate::stack_frame::{StackFrame, is_users_file, released_package};
 
-/// The sources of the standard library, and those that cargo downloads.
-const DEPENDENCIES: [&str; 3] = ["/rustc/", "/registry/src/", "/git/checkouts/"];
-
-type Data = EndianSlice<'static, NativeEndian>;
+/// Which frames get their source location.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Lines {
+    All,
+    /// Only those that were compiled with the user's code.
+    OfUser,
+}
 
 pub(super) struct Names {
-    object: &'static object::File<'static>,
-    /// `None` without debug information.
-    context: OnceCell<Option<Context<Data>>>,
-    symbols: OnceCell<SymbolMap<SymbolMapName<'static>>>,
-    known: HashMap<u64, Vec<StackFrame>>,
+    object: Elf,
+    symbols: &'static Symbols,
+    units: &'static Units,
+    /// The directory in which `main` was compiled. `None` if `main` has no line tables.
+    pub(super) root: Option<&'static str>,
+    /// By the offset of their unit. `None` is for all units together.
+    contexts: HashMap<Option<usize>, Option<Context<Data>>>,
+    /// For each unit, whether it is the user's, and whether it refers to others.
+    kinds: HashMap<usize, (bool, bool)>,
+    dependencies: OnceCell<HashSet<String>>,
+    known: HashMap<(u64, Lines), Vec<StackFrame>>,
 }
 
 impl Names {
-    pub(super) fn of(object: &'static object::File<'static>) -> Self {
-        Self { object, context: OnceCell::new(), symbols: OnceCell::new(), known: HashMap::new() }
-    }
-
-    fn context(&self) -> Option<&Context<Data>> {
-        let load = |id: addr2line::gimli::SectionId| {
-            let data = section(self.object, id.name()).map(|(_, data)| data).unwrap_or_default();
-            Ok::<_, addr2line::gimli::Error>(EndianSlice::new(data, NativeEndian))
-        };
-        self.context.get_or_init(|| Dwarf::load(load).and_then(Context::from_dwarf).ok()).as_ref()
+    pub(super) fn of(object: Elf, symbols: &'static Symbols, units: &'static Units) -> Self {
+        let root = symbols.find(None, "4main").next().and_then(|main| units.at_address(main)).map(units::directory);
+        let (contexts, kinds, dependencies, known) = Default::default();
+        Self { object, symbols, units, root, contexts, kinds, dependencies, known }
     }
 
     /// The function at an address of the file, after those that are inlined there.
-    pub(super) fn frames(&mut self, address: u64) -> Vec<StackFrame> {
-        if let Some(known) = self.known.get(&address) {
+    pub(super) fn frames(&mut self, address: u64, lines: Lines) -> Vec<StackFrame> {
+        if let Some(known) = self.known.get(&(address, lines)) {
             return known.clone();
         }
-        let mut frames = self.debug_information(address).unwrap_or_default();
-        let symbol =
-            || self.symbols.get_or_init(|| self.object.symbol_map()).containing(address).map(|symbol| symbol.name());
-        match frames.last_mut() {
-            // With line tables only, the debug information has no paths of functions.
-            Some(frame) if !frame.function.contains("::") => {
-                frame.function = symbol().map_or_else(|| frame.function.clone(), demangled);
-            }
-            Some(_) => {}
-            None => frames.extend(symbol().map(|name| StackFrame { function: demangled(name), location: None })),
+        let unit = self.units.at_address(address);
+        let mut found = unit.and_then(|unit| self.inlined(unit, address, lines)).unwrap_or_default();
+        // With line tables only, the debug information has no paths of functions.
+        if found.last().is_none_or(|(function, _)| !function.contains("::"))
+            && let Some((_, symbol)) = self.symbols.containing(address)
+        {
+            let location = found.pop().and_then(|(_, location)| location);
+            found.push((symbol, location));
         }
-        self.known.insert(address, frames.clone());
+        let frame = |(function, location): (String, Option<String>)| match location {
+            Some(location) => StackFrame::at(function, &location, self.root.unwrap_or_default()),
+            None if unit.is_some() || self.root.is_some() => StackFrame::of_library(function),
+            None => StackFrame::named(function, |name| self.dependencies().contains(name)),
+        };
+        let frames: Vec<_> = found.into_iter().map(frame).collect();
+        self.known.insert((address, lines), frames.clone());
         frames
     }
 
-    fn debug_information(&self, address: u64) -> Option<Vec<StackFrame>> {
-        let context = self.context()?;
-        let unit = context.find_dwarf_and_unit(address).skip_all_loads();
-        let root = unit.and_then(|unit| Some(unit.comp_dir?.to_string_lossy().into_owned() + "/"));
-        // The sources of dependencies keep their whole path, as in the message of a panic.
-        let root = root.filter(|root| !DEPENDENCIES.iter().any(|part| root.contains(part)));
-        let mut inlined = context.find_frames(address).skip_all_loads().ok()?;
+    /// The functions at an address, innermost first, and their source locations.
+    fn inlined(&mut self, unit: Unit, address: u64, lines: Lines) -> Option<Vec<(String, Option<String>)>> {
+        let offset = unit.header.offset().0;
+        let (is_users, is_linked) = *self.kinds.entry(offset).or_insert_with(|| {
+            // `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
+            let name = unit.name.and_then(|name| units::text(name).split("/@/").next()).unwrap_or("src/lib.rs");
+            let file = Path::new(units::directory(unit)).join(name);
+            (is_users_file(&file.to_string_lossy(), self.root.unwrap_or_default()), units::refers_to_others(unit))
+        });
+        if lines == Lines::OfUser && !is_users && !is_linked {
+            return None;
+        }
+        let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
+        let mut inlined = context.as_ref()?.find_frames(address).skip_all_loads().ok()?;
         let mut frames = Vec::new();
         while let Ok(Some(frame)) = inlined.next() {
             let function = frame.function.as_ref().and_then(|function| Some(demangled(&function.raw_name().ok()?)));
-            let location = frame.location.and_then(|location| {
-                // As in the message of a panic: relative to the directory in which the compiler ran.
-                let file = location.file?;
-                let file = root.as_ref().and_then(|root| file.strip_prefix(root.as_str())).unwrap_or(file);
-                Some(format!("{file}:{}:{}", location.line?, location.column.unwrap_or(1)))
-            });
-            frames.push(StackFrame { function: function.unwrap_or_default(), location });
+            let location =
+                frame.location.and_then(|at| Some(format!("{}:{}:{}", at.file?, at.line?, at.column.unwrap_or(1))));
+            frames.push((function.unwrap_or_default(), location));
         }
         Some(frames)
     }
+
+    /// The crates that cargo has downloaded. The locations of their panics name them, even without debug information.
+    fn dependencies(&self) -> &HashSet<String> {
+        self.dependencies.get_or_init(|| {
+            let text = String::from_utf8_lossy(section(self.object, ".rodata").unwrap_or_default().1);
+            let package = |before: &str| {
+                let vendored = || before.rsplit_once('/').filter(|(folder, _)| folder.ends_with("vendor"));
+                Some(released_package(before).or_else(|| Some(vendored()?.1))?.replace('-', "_"))
+            };
+            text.split("/src/").filter_map(package).collect()
+        })
+    }
 }
 
-fn demangled(name: &str) -> String {
-    format!("{:#}", rustc_demangle::demangle(name))
-}
-
-/// The address and the content of a section.
-pub(super) fn section<'a>(object: &object::File<'a>, name: &str) -> Option<(std::ops::Range<u64>, &'a [u8])> {
-    let section = object.section_by_name(name)?;
-    Some((section.address()..section.address() + section.size(), section.data().ok()?))
+/// A context parses the header of every unit that it has, so it gets only this one if that is enough.
+fn context(unit: Unit, with_others: bool) -> Option<Context<Data>> {
+    let all = unit.dwarf;
+    let mut dwarf = Dwarf { sup: None, abbreviations_cache: Default::default(), ..*all };
+    if !with_others {
+        let start = unit.header.offset().0;
+        dwarf.debug_info = all.debug_info.reader().range(start..start + unit.header.length_including_self()).into();
+        dwarf.debug_aranges = DebugAranges::default();
+    }
+    Context::from_dwarf(dwarf).ok()
 }

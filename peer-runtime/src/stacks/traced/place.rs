@@ -6,20 +6,30 @@ use crate::stack_frame::StackFrame;
 const CALLERS: usize = 5;
 
 /// Finds the innermost frame of the user's code, and the frame of the function outside of it that it has called.
-pub(super) fn user_frame(frames: &[StackFrame]) -> Option<(&StackFrame, Option<&StackFrame>)> {
+fn user_frame(frames: &[StackFrame]) -> Option<(&StackFrame, Option<&StackFrame>)> {
     let at = frames.iter().position(StackFrame::is_of_user)?;
-    // At a stack overflow, the innermost call has only begun.
-    let is_again = frames.get(at + 1).is_some_and(|caller| caller.function == frames[at].function);
-    Some((&frames[at + usize::from(is_again)], at.checked_sub(1).map(|callee| &frames[callee])))
+    Some((&frames[at], at.checked_sub(1).map(|callee| &frames[callee])))
+}
+
+/// The frames of a full stack from the call that recurs: the innermost calls have only begun.
+pub(super) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
+    let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
+    &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
+}
+
+/// The source location of a frame, or else its function.
+pub(super) fn location(frame: &StackFrame) -> String {
+    frame.location.clone().unwrap_or_else(|| format!("`{}`", frame.function))
 }
 
 /// Says where the user's code is, and what it has called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub(super) fn place(frames: &[StackFrame]) -> Option<String> {
     let (frame, callee) = user_frame(frames)?;
-    let place = format!("at {}", frame.location.as_ref()?);
+    let place = format!("at {}", location(frame));
     // An inlined function may have no path. Then `poll` and `{async_fn#0}` say nothing.
-    let callee =
-        callee.map(|callee| short_name(&callee.function)).filter(|name| name != "poll" && !name.starts_with('{'));
+    let callee = callee
+        .map(|callee| short_name(&callee.function))
+        .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'));
     Some(callee.map_or_else(|| place.clone(), |callee| format!("{place} in `{callee}`")))
 }
 
@@ -27,13 +37,15 @@ pub(super) fn place(frames: &[StackFrame]) -> Option<String> {
 pub(super) fn path(frames: &[StackFrame]) -> Option<String> {
     let (innermost, _) = user_frame(frames)?;
     let callers = frames.iter().skip_while(|frame| !std::ptr::eq(*frame, innermost)).skip(1);
-    let callers = callers.filter(|frame| frame.is_of_user()).filter_map(|frame| frame.location.as_ref());
+    let callers = callers.filter(|frame| frame.is_of_user()).map(location);
     Some(place(frames)? + &callers.take(CALLERS).map(|caller| format!("\n  from {caller}")).collect::<String>())
 }
 
 /// `Type::method`, or the function without its path.
-fn short_name(function: &str) -> String {
+pub(super) fn short_name(function: &str) -> String {
     let function = function.split("::{").next().unwrap_or_default();
+    // The mangling `v0` has the generic arguments: `sleep::<u8>`.
+    let function = function.split("::<").next().filter(|_| function.ends_with('>')).unwrap_or(function);
     let mut depth = 0_u32;
     let at = function.char_indices().rev().find(|(at, c)| {
         depth += u32::from(*c == '>');
@@ -56,7 +68,7 @@ mod tests {
     use super::*;
 
     fn frame(function: &str, location: &str) -> StackFrame {
-        StackFrame { function: function.to_owned(), location: Some(location.to_owned()) }
+        StackFrame::at(function.to_owned(), location, "")
     }
 
     #[test]
@@ -76,7 +88,9 @@ mod tests {
         let inner = frame("kv::sum", "src/kv.rs:2:3");
         let outer = frame("kv::sum", "src/kv.rs:4:5");
         assert_eq!(place(&[lock.clone(), inner.clone(), own.clone()]).unwrap(), "at src/kv.rs:2:3 in `Mutex::lock`");
-        assert_eq!(place(&[inner, outer, own.clone()]).unwrap(), "at src/kv.rs:4:5");
+        let nested = [inner, outer.clone(), outer, own.clone()];
+        assert_eq!(place(&nested).unwrap(), "at src/kv.rs:2:3");
+        assert_eq!(place(recursion(&nested)).unwrap(), "at src/kv.rs:4:5");
         assert_eq!(place(&[lock, own]), None);
     }
 }

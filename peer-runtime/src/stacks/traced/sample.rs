@@ -18,6 +18,8 @@ const PROCESS: usize = 16 << 20;
 /// The size of a page, and how many of them the stack pointer may be below the stack.
 const PAGE: u64 = 4 << 10;
 const GUARD: u64 = 16;
+/// How far below the stack pointer a function may write.
+const RED_ZONE: u64 = 128;
 
 /// The threads of a process at one moment.
 pub(crate) struct Sample {
@@ -43,6 +45,9 @@ pub(super) struct Copied {
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct ThreadSample {
+    /// Its id, if it was traced.
+    #[serde(skip)]
+    pub(super) tid: Option<u32>,
     pub(super) registers: Registers,
     /// The address of the first byte of `stack`: the stack pointer, or the first address above it that can be read.
     pub(super) start: u64,
@@ -89,6 +94,15 @@ impl Sample {
         self.status("State").is_some_and(|state| state.starts_with('T'))
     }
 
+    /// Whether the stack of the first thread is full.
+    pub(super) fn has_overflowed(&self) -> bool {
+        let Some(thread) = self.threads.first() else { return false };
+        let readable = self.maps.lines().filter_map(|line| line.split_once(" rw")?.0.split_once('-'));
+        let mut ranges = readable
+            .filter_map(|(start, end)| Some(u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?));
+        !ranges.any(|range| range.contains(&thread.registers.sp.saturating_sub(RED_ZONE)))
+    }
+
     /// A value that the kernel reports for the process.
     pub(super) fn status(&self, name: &str) -> Option<&str> {
         self.status.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
@@ -101,13 +115,15 @@ impl Sample {
         let tasks = fs::read_dir(format!("/proc/{pid}/task"))?;
         let tids: Vec<u32> = tasks.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect();
         // All are asked to stop before the first one is waited for. Fails for a thread that has just ended.
-        let mut traced: Vec<TracedThread> = tids.iter().filter_map(|tid| TracedThread::stop(*tid).ok()).collect();
+        let mut traced: Vec<_> = tids.iter().filter_map(|tid| Some((*tid, TracedThread::stop(*tid).ok()?))).collect();
         if traced.is_empty() && !sample.is_stopped() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let (deadline, size) = (Deadline::after(STOPPED), STACK.min(PROCESS / traced.len().max(1)));
-        let threads = traced.iter_mut().filter_map(|thread| registers(thread, deadline));
-        let mut threads: Vec<_> = threads.map(|registers| ThreadSample::read(&memory, registers, size)).collect();
+        let threads = traced.iter_mut().filter_map(|(tid, thread)| Some((Some(*tid), registers(thread, deadline)?)));
+        let mut threads: Vec<_> = threads
+            .map(|(tid, registers)| ThreadSample { tid, ..ThreadSample::read(&memory, registers, size) })
+            .collect();
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
         Ok(Self { threads, ..sample })
     }
@@ -123,7 +139,7 @@ impl ThreadSample {
         let read = starts.find_map(|start| Some((start, memory.read_at(&mut stack, start).ok()?)));
         let (start, size) = read.unwrap_or_default();
         stack.truncate(size);
-        Self { registers, start, stack }
+        Self { tid: None, registers, start, stack }
     }
 
     /// Removes what belongs to the memory behind the stack.
@@ -136,14 +152,14 @@ impl ThreadSample {
     /// Copies the stack of this thread.
     pub(super) fn of_this() -> Option<Self> {
         let (registers, stack) = sys::copy_own_stack()?;
-        Some(Self { start: registers[1], registers: Registers::at_fault(registers), stack })
+        Some(Self { tid: None, start: registers[1], registers: Registers::at_fault(registers), stack })
     }
 
     /// Copies the stack of another thread of this process.
     pub(super) fn of_own(tid: u32, deadline: Deadline) -> Option<Self> {
         let (registers, futex, stack) = sys::copy_stack(tid, deadline)?;
         let registers = Registers { futex, ..Registers::at_fault(registers) };
-        Some(Self { start: registers.sp, registers, stack })
+        Some(Self { tid: None, start: registers.sp, registers, stack })
     }
 }
 

@@ -1,14 +1,89 @@
-//! A thread as a look at its process showed it.
+//! A thread as a sample of its process shows it.
 
+use super::actor::{Actor, Wait, WaitKind};
 use crate::stack_frame::StackFrame;
 
 /// A thread of a node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Thread {
+    /// Its id, if it was traced.
+    pub(super) tid: Option<u32>,
     /// Innermost first.
     pub(super) frames: Vec<StackFrame>,
+    pub(super) calls: Vec<Call>,
     /// The address of the lock or the event for which it waits.
     pub(super) futex: Option<u64>,
     /// The words on its stack.
     pub(super) words: Vec<u64>,
+}
+
+/// A function on a stack that is not inlined.
+#[derive(Clone, Debug)]
+pub(super) struct Call {
+    pub(super) function: String,
+    /// The address of the function.
+    pub(super) start: u64,
+    /// The stack pointer and the frame pointer.
+    pub(super) registers: [u64; 2],
+}
+
+impl Thread {
+    /// The remote function that it runs, if any.
+    pub(super) fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
+        // The outermost one was called. It may call others.
+        let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
+        self.frames.iter().rev().find_map(of_frame).map(String::as_str)
+    }
+
+    /// Whether the path of one of its functions contains this text.
+    pub(super) fn is_in(&self, path: &str) -> bool {
+        self.calls.iter().any(|call| call.function.contains(path))
+    }
+
+    /// `None` if it runs none of the user's code.
+    pub(super) fn actor(&self) -> Option<Actor> {
+        let (inner, outer) = self.frames.split_at(self.frames.iter().position(StackFrame::is_of_user)?);
+        // The code that started the runtime is no caller of a task.
+        let callers = outer.iter().take_while(|frame| !frame.function.starts_with("tokio::runtime::task::"));
+        let frames = inner.last().into_iter().chain(callers.filter(|frame| frame.is_of_user())).cloned().collect();
+        let wait = inner.last().and_then(|callee| self.wait_in(&callee.function));
+        let wait = wait.map(|kind| Wait { kind, resource: self.futex.filter(|_| kind == WaitKind::Lock) });
+        let is_in_runtime = outer.iter().find_map(|frame| {
+            let has = |parts: &[&str]| parts.iter().any(|part| frame.function.contains(part));
+            let may_block = has(&["tokio::runtime::blocking::", "block_in_place", "exit_runtime"]);
+            (may_block || has(&["tokio::runtime::scheduler::", "tokio::task::local::"])).then_some(!may_block)
+        });
+        let (waits, is_in_runtime) = (wait.into_iter().collect(), is_in_runtime.unwrap_or(false));
+        Some(Actor { is_thread: true, frames, waits, is_in_runtime, ..Actor::default() })
+    }
+
+    /// What it waits for in the function that the user's code has called.
+    fn wait_in(&self, callee: &str) -> Option<WaitKind> {
+        let name = super::place::short_name(callee).to_lowercase().replace("blocking_", "");
+        let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
+        let is_parked = self.futex.is_some();
+        let is_contended = self.is_in("_contended") || self.is_in("dashmap::lock");
+        Some(match () {
+            () if has(&["block_on", "recv", "iter::next"]) => WaitKind::Message,
+            () if has(&["sleep"]) => WaitKind::Timer,
+            () if has(&["condvar", "barrier", "park"]) => WaitKind::Event,
+            () if is_contended || is_parked && has(&["lock"]) => WaitKind::Lock,
+            () if is_parked && has(&["send"]) => WaitKind::FullChannel,
+            () if is_parked && has(&["join"]) => WaitKind::Join,
+            () if has(&["accept", "incoming", "read", "lines", "poll"]) => WaitKind::Io,
+            () => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remote_function_is_found_by_its_path() {
+        let frames = vec![StackFrame::at("bank::transfer::{{closure}}".to_owned(), "src/bank.rs:1:5", "")];
+        let remote = ["bank::trans".to_owned(), "bank::transfer".to_owned()];
+        assert_eq!(Thread { frames, ..Thread::default() }.running(&remote), Some("bank::transfer"));
+    }
 }

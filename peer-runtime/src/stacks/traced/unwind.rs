@@ -1,74 +1,113 @@
 //! Finds the frames of a sampled stack, and names them.
 
-use framehop::{CacheNative, ExplicitModuleSectionInfo, Module, UnwindRegsNative, Unwinder, UnwinderNative};
+use std::collections::HashMap;
+
+use framehop::{
+    CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder, UnwinderNative,
+};
 
 use super::module::code;
+use super::names::Lines;
 use super::sample::{Sample, ThreadSample};
-use super::thread::Thread;
-use crate::stack_frame::StackFrame;
+use super::thread::{Call, Thread};
 
 /// The most frames of a stack that are named: a stack overflow has many more.
 const FRAMES: usize = 200;
 
-/// Returns the threads of each process.
-pub(super) fn threads(samples: &[&Sample]) -> Vec<Vec<Thread>> {
-    let mut all = Vec::new();
-    for sample in samples {
-        let (mut unwinder, mut cache) = (UnwinderNative::new(), CacheNative::<_>::new());
-        let mut modules = Vec::new();
-        for mapping in code(&sample.maps) {
-            let Some(module) = mapping.module(sample) else { continue };
-            let Some(base) = mapping.base(module) else { continue };
-            let [text, eh_frame, eh_frame_hdr, got] =
-                [".text", ".eh_frame", ".eh_frame_hdr", ".got"].map(|name| module.section(name));
-            let sections = ExplicitModuleSectionInfo {
-                text_svma: text.as_ref().map(|(range, _)| range.clone()),
-                text: text.map(|(_, data)| data),
-                eh_frame_svma: eh_frame.as_ref().map(|(range, _)| range.clone()),
-                eh_frame: eh_frame.map(|(_, data)| data),
-                eh_frame_hdr_svma: eh_frame_hdr.as_ref().map(|(range, _)| range.clone()),
-                eh_frame_hdr: eh_frame_hdr.map(|(_, data)| data),
-                got_svma: got.map(|(range, _)| range),
-                ..ExplicitModuleSectionInfo::default()
-            };
-            unwinder.add_module(Module::new(mapping.path.to_owned(), mapping.start..mapping.end, base, sections));
-            modules.push((mapping.start..mapping.end, base, module));
-        }
-        let name = |address: u64| -> Vec<StackFrame> {
-            let module = modules.iter().find(|(range, ..)| range.contains(&address));
-            let Some((_, base, module)) = module else { return Vec::new() };
-            module.frames(address.wrapping_sub(*base))
+/// Where tokio and this crate park the threads that have no work.
+const PARKED: [&str; 5] = [
+    "multi_thread::park::",
+    "blocking::pool::Inner",
+    "peer_runtime::node::lead",
+    "peer_runtime::link::",
+    "peer_runtime::node::halt",
+];
+
+/// Returns the threads of a process.
+pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
+    let (mut unwinder, mut cache) = (UnwinderNative::new(), CacheNative::<_>::new());
+    let mut modules = Vec::new();
+    for mapping in code(&sample.maps) {
+        let Some(module) = mapping.module(sample) else { continue };
+        let Some(base) = mapping.base(module) else { continue };
+        let [text, eh_frame, eh_frame_hdr, got] =
+            [".text", ".eh_frame", ".eh_frame_hdr", ".got"].map(|name| module.section(name));
+        let sections = ExplicitModuleSectionInfo {
+            text_svma: text.as_ref().map(|(range, _)| range.clone()),
+            text: text.map(|(_, data)| data),
+            eh_frame_svma: eh_frame.as_ref().map(|(range, _)| range.clone()),
+            eh_frame: eh_frame.map(|(_, data)| data),
+            eh_frame_hdr_svma: eh_frame_hdr.as_ref().map(|(range, _)| range.clone()),
+            eh_frame_hdr: eh_frame_hdr.map(|(_, data)| data),
+            got_svma: got.map(|(range, _)| range),
+            ..ExplicitModuleSectionInfo::default()
         };
-        let thread = |thread: &ThreadSample| Thread {
-            frames: addresses(thread, &unwinder, &mut cache).into_iter().flat_map(&name).collect(),
+        unwinder.add_module(Module::new(mapping.path.to_owned(), mapping.start..mapping.end, base, sections));
+        modules.push((mapping.start..mapping.end, base, module));
+    }
+    let module = |address: u64| {
+        modules.iter().find(|(range, ..)| range.contains(&address)).map(|(_, base, module)| (*base, *module))
+    };
+    let mut symbols = HashMap::new();
+    let mut thread = |thread: &ThreadSample| {
+        let addresses = addresses(thread, &unwinder, &mut cache);
+        let calls = addresses.iter().filter_map(|&(address, registers)| {
+            let (base, module) = module(address)?;
+            let symbol =
+                symbols.entry(address).or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
+            symbol.clone().map(|(start, function)| Call { function, start: start.wrapping_add(base), registers })
+        });
+        let calls: Vec<Call> = calls.collect();
+        if lines == Lines::OfUser && is_parked(&calls) {
+            return Thread { tid: thread.tid, calls, ..Thread::default() };
+        }
+        let frames = addresses.iter().filter_map(|(address, _)| {
+            module(*address).map(|(base, module)| module.frames(address.wrapping_sub(base), lines))
+        });
+        Thread {
+            tid: thread.tid,
+            frames: frames.flatten().collect(),
+            calls,
             futex: thread.registers.futex,
             words: words(&thread.stack).collect(),
-        };
-        all.push(sample.threads.iter().map(thread).collect());
-    }
-    all
+        }
+    };
+    sample.threads.iter().map(&mut thread).collect()
 }
 
-/// The addresses of the code that runs, innermost first.
+/// Whether the symbols alone show that a thread runs none of the user's code. That saves reading debug information.
+fn is_parked(calls: &[Call]) -> bool {
+    let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
+    // An optimizer may inline the user's code into these.
+    let runs = ["tokio::runtime::task::", "peer_runtime::node::call", "core::ops::function"];
+    calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, &PARKED))
+}
+
+/// The addresses of the code that runs, innermost first, each with its stack pointer and its frame pointer.
 fn addresses<D: std::ops::Deref<Target = [u8]>>(
     thread: &ThreadSample,
     unwinder: &UnwinderNative<D, framehop::MayAllocateDuringUnwind>,
     cache: &mut CacheNative<framehop::MayAllocateDuringUnwind>,
-) -> Vec<u64> {
+) -> Vec<(u64, [u64; 2])> {
     let registers = &thread.registers;
     let mut read = |address: u64| {
         let at = usize::try_from(address.checked_sub(thread.start).ok_or(())?).map_err(drop)?;
         thread.stack.get(at..at + 8).and_then(|word| word.try_into().ok()).map(u64::from_ne_bytes).ok_or(())
     };
     let [first, second, third] = registers.unwind;
-    let start = UnwindRegsNative::new(first, second, third);
-    let mut frames = unwinder.iter_frames(registers.pc, start, cache, &mut read);
-    let mut addresses = Vec::new();
-    // An error means that the stack ends here, or that the rest of it is unknown.
-    while let Ok(Some(frame)) = frames.next()
-        && addresses.len() < FRAMES
-    {
-        addresses.push(frame.address_for_lookup());
+    let (mut state, mut addresses) = (UnwindRegsNative::new(first, second, third), Vec::new());
+    let mut next = Some(FrameAddress::from_instruction_pointer(registers.pc));
+    while let Some(frame) = next.filter(|_| addresses.len() < FRAMES) {
+        #[cfg(target_arch = "x86_64")]
+        addresses.push((frame.address_for_lookup(), [state.sp(), state.bp()]));
+        #[cfg(target_arch = "aarch64")]
+        addresses.push((frame.address_for_lookup(), [state.sp(), state.fp()]));
+        // An error means that the stack ends here, or that the rest of it is unknown.
+        next = unwinder
+            .unwind_frame(frame, &mut state, cache, &mut read)
+            .ok()
+            .flatten()
+            .and_then(FrameAddress::from_return_address);
     }
     addresses
 }

@@ -1,35 +1,75 @@
-//! Finds the node for which a test waited in vain, and says where that node is.
+//! Says which node keeps a test waiting, and where that node is.
 
-use super::Functions;
-use super::place::{path, user_frame};
+use super::actor::{Actor, Progress, WaitKind};
+use super::evidence::{Group, STRONG};
+use super::place::{location, path};
 use super::sampled::Sampled;
 use super::thread::Thread;
-use crate::stack_frame::StackFrame;
+use crate::stacks::view::{Functions, Hang, Suspect};
 
-/// Says what keeps a node from answering. That is, in this order: a signal has stopped it, its threads wait for each other,
-/// a thread waits for a lock, or it still runs a remote function. Nodes that `failure` names come first.
-pub(super) fn blocked(sampled: &Sampled, functions: &Functions, failure: &str) -> Option<String> {
-    if let Some((node, _)) = sampled.nodes.iter().find(|(_, sample)| sample.is_stopped()) {
-        return Some(format!("`{node}` does not run: a signal such as SIGSTOP has stopped it"));
+/// How many members of a deadlock are shown.
+const MEMBERS: usize = 8;
+
+/// Finds what may keep the nodes from answering. Among equals, nodes that `failure` names come first.
+pub(super) fn hang(sampled: &Sampled, failure: &str) -> Hang {
+    let mut nodes: Vec<_> = sampled.ranked().collect();
+    nodes.sort_by_key(|(node, ranked)| (!failure.contains(node), !ranked.ignores_client));
+    let stopped = sampled.nodes.iter().find(|node| node.sample.is_stopped());
+    let stopped = stopped.map(|node| format!("`{}` does not run: a signal such as SIGSTOP has stopped it", node.name));
+    let deadlock = nodes.iter().find_map(|(node, ranked)| Some(format!("`{node}` {}", deadlock(&ranked.deadlock)?)));
+    let mut groups: Vec<_> =
+        nodes.iter().flat_map(|(node, ranked)| ranked.groups.iter().map(move |it| (*node, it))).collect();
+    groups.retain(|(_, group)| group.score > 0);
+    groups.sort_by_key(|(_, group)| std::cmp::Reverse(group.score));
+    // A holder is shown with the actor that waits for it.
+    let (mut shown, mut suspects) = (Vec::new(), Vec::new());
+    for (node, group) in groups {
+        if !shown.contains(&(node, &group.actor.frames)) {
+            shown.extend(group.holders.iter().chain([&group.actor]).map(|actor| (node, &actor.frames)));
+            suspects.push(suspect(node, group));
+        }
     }
-    let mut nodes: Vec<_> = sampled.threads().collect();
-    nodes.sort_by_key(|(node, _)| !failure.contains(node));
-    let deadlock = nodes.iter().find_map(|(node, threads)| Some(format!("`{node}` {}", deadlock(threads)?)));
-    // A call may only wait for a server on another node, and that server for a lock.
-    let lock = || {
-        nodes.iter().find_map(|(node, threads)| {
-            let thread = threads.iter().find(|thread| thread.waits_for_lock())?;
-            let function = running(node, std::slice::from_ref(thread), functions).next();
-            let does =
-                function.map_or_else(|| "waits".to_owned(), |(_, function, _)| format!("still runs `{function}`,"));
-            Some(format!("`{node}` {does} {}", path(&thread.frames)?))
-        })
+    Hang { stopped, deadlock, suspects, ignores_client: nodes.iter().any(|(_, ranked)| ranked.ignores_client) }
+}
+
+fn suspect(node: &str, Group { actor, count, evidence, score, holders }: &Group) -> Suspect {
+    let more = if *count > 1 { format!(" (one of {count})") } else { String::new() };
+    let evidence = evidence[..evidence.len().min(2)].join(" and ");
+    let mut text =
+        format!("`{node}` has a {}{more} that {evidence}, {}", actor.kind(), path(&actor.frames).unwrap_or_default());
+    for (waiter, holder) in std::iter::once(actor).chain(holders).zip(holders) {
+        let what = match waiter.wait().map(|wait| wait.kind) {
+            Some(WaitKind::FullChannel) => "the receiver is in",
+            Some(WaitKind::Permit) => "a permit is held by",
+            Some(WaitKind::Reply) => "the reply is due from",
+            Some(WaitKind::Join) => "it waits for the end of",
+            _ if holder.is_thread => "the lock is probably held by",
+            _ => "the lock is held by",
+        };
+        let does = if holder.progress == Progress::Spins { " that spins" } else { "" };
+        // Any of its callers may have the guard.
+        let path = path(&holder.frames).unwrap_or_default().replace('\n', "\n  ");
+        text += &format!("\n  {what} a {}{does} {path}", holder.kind());
+    }
+    let locations = holders.iter().chain([actor]).filter_map(Actor::innermost).map(location).collect();
+    Suspect { text, is_strong: *score >= STRONG, locations }
+}
+
+fn deadlock(cycle: &[Actor]) -> Option<String> {
+    let kind = cycle.first()?.kind();
+    let who = match cycle {
+        [_] => format!("a {kind} waits for itself"),
+        _ if cycle.iter().all(|actor| actor.kind() == kind) => format!("its {kind}s wait for each other"),
+        _ => "its threads and tasks wait for each other".to_owned(),
     };
-    deadlock.or_else(lock).or_else(|| {
-        let (node, function, place) =
-            nodes.iter().find_map(|(node, threads)| running(node, threads, functions).next())?;
-        Some(format!("`{node}` still runs `{function}`, {place}"))
-    })
+    let mut lines: Vec<String> = cycle.iter().take(MEMBERS).map(one_line).collect();
+    lines.extend((cycle.len() > MEMBERS).then(|| format!("and {} more", cycle.len() - MEMBERS)));
+    Some(format!("has a deadlock: {who}\n  {}", lines.join("\n  ")))
+}
+
+/// The source location of an actor and that of its caller, in one line.
+fn one_line(actor: &Actor) -> String {
+    path(&actor.frames).unwrap_or_default().lines().take(2).map(str::trim).collect::<Vec<_>>().join(", ")
 }
 
 /// The remote functions that a node runs: its name, that of the function, and where the function is.
@@ -42,86 +82,8 @@ pub(super) fn running<'a>(
     let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;
-        let runs = is_called(function) || thread.is_in_call();
+        let runs = is_called(function) || thread.is_in("peer_runtime::node::");
         Some((node.to_owned(), function.to_owned(), path(&thread.frames).filter(|_| runs)?))
     };
     threads.iter().filter_map(running)
-}
-
-/// The place of a thread and that of its caller, in one line.
-fn one_line(frames: &[StackFrame]) -> Option<String> {
-    Some(path(frames)?.lines().take(2).map(str::trim).collect::<Vec<_>>().join(", "))
-}
-
-/// Describes threads that wait for each other's locks.
-fn deadlock(threads: &[Thread]) -> Option<String> {
-    let waiting: Vec<&Thread> = threads.iter().filter(|thread| thread.waits_for_lock()).collect();
-    // The guard of a lock refers to the lock, so its address is on the stack of the holder. It is on the stacks of those
-    // that wait for it, too. If it is on the stack of another thread, that one may hold the lock, and release it.
-    let is_elsewhere =
-        |lock: u64| threads.iter().any(|thread| !thread.waits_for_lock() && thread.words.contains(&lock));
-    let holder = |thread: &&Thread| {
-        let lock = thread.futex.filter(|lock| !is_elsewhere(*lock))?;
-        waiting.iter().position(|other| other.futex != Some(lock) && other.words.contains(&lock))
-    };
-    let holders: Vec<Option<usize>> = waiting.iter().map(holder).collect();
-    (0..waiting.len()).find_map(|first| {
-        let chain = std::iter::successors(holders[first], |&thread| holders[thread]).take(waiting.len());
-        let chain: Vec<usize> = chain.collect();
-        let end = chain.iter().position(|thread| *thread == first)?;
-        let places: Option<Vec<String>> =
-            chain[..=end].iter().map(|thread| one_line(&waiting[*thread].frames)).collect();
-        Some(format!("has a deadlock: its threads wait for each other\n  {}", places?.join("\n  ")))
-    })
-}
-
-impl Thread {
-    /// The remote function that it runs, if any.
-    fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
-        // The outermost one was called. It may call others.
-        let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
-        self.frames.iter().rev().find_map(of_frame).map(String::as_str)
-    }
-
-    /// Whether it runs a function for the origin.
-    fn is_in_call(&self) -> bool {
-        self.frames.iter().any(|frame| frame.function.starts_with("peer_runtime::node::"))
-    }
-
-    fn waits_for_lock(&self) -> bool {
-        let callee = user_frame(&self.frames).and_then(|(_, callee)| callee);
-        self.futex.is_some()
-            && callee.is_some_and(|callee| callee.function.contains("lock") && !callee.function.contains("block"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn thread(futex: Option<u64>, words: &[u64], line: u32) -> Thread {
-        let frame =
-            |function: &str, location: String| StackFrame { function: function.to_owned(), location: Some(location) };
-        let frames = vec![
-            frame("std::sync::poison::mutex::Mutex<T>::lock", "/rustc/1/mutex.rs:1:1".to_owned()),
-            frame("bank::transfer::{{closure}}", format!("src/bank.rs:{line}:5")),
-        ];
-        Thread { frames, futex, words: words.to_vec() }
-    }
-
-    #[test]
-    fn a_cycle_of_locks_is_a_deadlock() {
-        let cycle = [thread(None, &[], 1), thread(Some(16), &[8, 24], 2), thread(Some(24), &[16], 3)];
-        let expected = "at src/bank.rs:3:5 in `Mutex::lock`\n  at src/bank.rs:2:5 in `Mutex::lock`";
-        assert!(deadlock(&cycle).unwrap().ends_with(expected));
-        assert_eq!(deadlock(&[thread(Some(16), &[8], 2), thread(None, &[16], 3)]), None);
-        let held_elsewhere = [thread(Some(16), &[24], 1), thread(Some(24), &[16], 2), thread(None, &[24], 3)];
-        assert_eq!(deadlock(&held_elsewhere), None);
-    }
-
-    #[test]
-    fn a_remote_function_is_found_by_its_path() {
-        let remote = ["bank::trans".to_owned(), "bank::transfer".to_owned()];
-        assert_eq!(thread(None, &[], 1).running(&remote), Some("bank::transfer"));
-    }
 }

@@ -64,7 +64,7 @@ impl Cause {
 
     /// Adds what went wrong on a node before.
     pub(crate) fn after(mut self, first: Option<FirstCause>) -> Self {
-        if first.as_ref().is_some_and(|first| first.before.is_none()) {
+        if first.as_ref().is_some_and(|first| first.before.is_none() && !first.what.starts_with(FirstCause::UNKNOWN)) {
             // A longer limit does not help a node that hangs.
             let lines = self.what.lines().filter(|line| !line.contains("set a longer limit with `.timeout(..)`"));
             self.what = lines.collect::<Vec<_>>().join("\n");
@@ -85,7 +85,9 @@ impl Cause {
     pub(crate) fn headline(&self) -> String {
         let what = self.short.as_ref().unwrap_or(&self.what);
         let mut lines = what.lines().map(str::trim).take_while(|line| !line.is_empty());
-        let mut headline = self.before("; ").replace("\n ", ";") + &self.subject.replace('\n', "; ");
+        let mut headline =
+            self.before("; ").lines().map(str::trim_start).collect::<Vec<_>>().join("; ").replace(":; ", ": ")
+                + &self.subject.replace('\n', "; ");
         let Some(first) = lines.next() else { return headline };
         headline = format!("{headline}: {first}");
         let rest: Vec<&str> = lines.collect();

@@ -1,0 +1,131 @@
+//! The panics in the nodes of a failed test: those that they print, log, or list on request.
+
+use std::collections::BTreeSet;
+use std::time::{Instant, SystemTime};
+
+use crate::origin::Snapshot;
+use crate::panic::{self, LIST, Listed};
+use crate::scope::{Line, PrintedPanic, Scope};
+use crate::stack_frame::StackFrame;
+use crate::timeouts::{Deadline, PANIC_LIST};
+use crate::{sanitize, truncate};
+
+/// How many logged panics are read, how many lines of a backtrace, and how many bytes of a message.
+const LOGGED: usize = 256;
+const BACKTRACE: usize = 200;
+const MESSAGE: usize = 300;
+
+/// What the nodes say about their panics.
+#[derive(Clone, Default)]
+pub(crate) struct NodePanics {
+    /// Those that a server's own hook kept from being printed as usual.
+    unprinted: Vec<PrintedPanic>,
+    /// The node and the location of those that their programs have caught.
+    caught: BTreeSet<(String, String)>,
+    /// For those inside a library: the node, the location, and that of the user's call.
+    callers: Vec<(String, String, String)>,
+}
+
+impl NodePanics {
+    /// Asks the nodes that still run.
+    pub(super) fn ask<'a>(scope: &Scope, peers: impl Iterator<Item = &'a Snapshot>, deadline: Deadline) -> Self {
+        let (mut all, printed): (_, Vec<_>) =
+            (Self::default(), scope.and_outer().flat_map(Scope::printed_panics).collect());
+        for peer in peers {
+            let (node, asked) = (peer.name(), SystemTime::now());
+            let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
+            let mut numbers = Vec::new();
+            for Listed { number, age, location, message } in list.lines().filter_map(|line| Listed::parse(line, asked))
+            {
+                numbers.push((location, number));
+                if let Some(at) = Instant::now().checked_sub(age)
+                    && !printed.iter().any(|it| it.node == node && it.location == location)
+                {
+                    all.unprinted.push(PrintedPanic {
+                        at,
+                        node: node.into(),
+                        location: location.into(),
+                        message: Some(message.into()),
+                    });
+                }
+            }
+            let unknown = all.of_test(scope, &[], false).into_iter().filter(|panic| panic.node == node);
+            for location in unknown.map(|panic| panic.location).collect::<BTreeSet<_>>() {
+                if peer.has_caught(&location, deadline) {
+                    all.caught.insert((node.into(), location));
+                } else if let Some((_, number)) =
+                    numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
+                {
+                    let caller = panic::users_location(&peer.backtrace(*number, deadline));
+                    all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
+                }
+            }
+        }
+        all
+    }
+
+    /// The panics since the test began that no program has caught, oldest first. Those that a caller received as an error
+    /// count only `with_received`.
+    pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
+        let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
+        // The usual lines of a panic may have arrived after the list.
+        let is_new =
+            |all: &[PrintedPanic], it: &PrintedPanic| !all.iter().any(|known| known.location.starts_with(&it.location));
+        all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
+        all.extend(logged(scope.since(), output).filter(|it| is_new(&all, it)).collect::<Vec<_>>());
+        scope.and_outer().filter(|_| !with_received).for_each(|scope| scope.incidents().retain_unknown(&mut all));
+        all.retain(|it| it.at >= scope.since() && !self.caught.contains(&(it.node.clone(), it.location.clone())));
+        all.sort_by_key(|panic| panic.at);
+        all
+    }
+
+    /// Describes a panic by the user's line, even if a library panicked. `end` is appended to the first line.
+    pub(super) fn describe(&self, panic: &PrintedPanic, output: &[Line], end: &str) -> String {
+        let PrintedPanic { node, location, .. } = panic;
+        if !is_in_library(location) {
+            return format!("{panic}{end}");
+        }
+        let lines = output.iter().filter(|line| line.node == *node).map(|line| line.text.as_str());
+        let lines: Vec<&str> = lines
+            .skip_while(|line| !line.contains(location))
+            .skip(1)
+            .take_while(|line| !line.contains("panicked at"))
+            .take(BACKTRACE)
+            .collect();
+        let asked =
+            self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
+        match asked.or_else(|| panic::users_location(&lines.join("\n"))) {
+            Some(caller) => {
+                format!("{}{end}\n  raised at {location}", PrintedPanic { location: caller, ..panic.clone() })
+            }
+            None if lines
+                .iter()
+                .any(|line| line.contains("stack backtrace:") || line.starts_with(panic::BACKTRACE_OF)) =>
+            {
+                format!("{panic}{end}")
+            }
+            None => format!("{panic}{end}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
+        }
+    }
+}
+
+fn is_in_library(location: &str) -> bool {
+    location.contains(".rs:") && !StackFrame::at(String::new(), location, "").is_of_user()
+}
+
+/// The panics in the log lines of a scope that began at `since`.
+fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic> {
+    let lines = output.iter().enumerate().filter(|(_, line)| !line.node.is_empty() && line.text.contains("panic"));
+    let panics = lines.filter_map(move |(at, Line { at: time, node, text, .. })| {
+        let next = output[at + 1..].iter().filter(|line| line.node == *node).take(2);
+        let (text, next): (_, Vec<_>) = (sanitize::text(text), next.map(|line| sanitize::text(&line.text)).collect());
+        let (location, message) = panic::logged(&text, &next.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+        Some(PrintedPanic {
+            at: since + *time,
+            node: node.clone(),
+            location,
+            message: Some(truncate::start(message, MESSAGE).into()),
+        })
+    });
+    panics.take(LOGGED)
+}

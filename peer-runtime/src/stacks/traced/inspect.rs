@@ -1,0 +1,235 @@
+//! Collects what the threads and tasks of a running node do, and watches its suspects for a moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::actor::{Actor, Holding, Progress, WaitKind};
+use super::memory::Memory;
+use super::module;
+use super::progress::Counters;
+use super::sample::Sample;
+use super::sockets::{self, Client};
+use super::tasks::{Task, TaskSample, Tasks};
+use super::thread::Thread;
+use crate::timeouts::{self, Deadline, PROGRESS};
+
+/// How often a task is read again while it is watched.
+const ROUNDS: u32 = 10;
+/// How many tasks with the same frames are watched. The others count as the last of these.
+const ALIKE: usize = 32;
+
+/// What a node does.
+#[derive(Default)]
+pub(super) struct Inspection {
+    pub(super) actors: Vec<Actor>,
+    /// How many threads, and how many tasks, run none of the user's code.
+    pub(super) others: [usize; 2],
+    /// Whether it leaves a request unread, or does not notice that a client has hung up.
+    pub(super) ignores_client: bool,
+    /// What is missing, and why.
+    pub(super) notes: BTreeSet<String>,
+}
+
+/// A task, and what became of it.
+struct Watched {
+    task: Task,
+    first: TaskSample,
+    has_moved: bool,
+    /// In how many rounds it was running, and in how many it was running or scheduled.
+    running: u32,
+    runnable: u32,
+}
+
+impl Inspection {
+    /// Reads tasks for at most `budget`. `earlier` is the memory while the test waited for an answer.
+    pub(super) fn of(
+        (sample, pid): (&Sample, Option<u32>),
+        threads: &[Thread],
+        earlier: Option<&Memory>,
+        budget: Duration,
+    ) -> Self {
+        let (users, actors): (Vec<&Thread>, Vec<Actor>) =
+            threads.iter().filter_map(|it| Some((it, it.actor()?))).unzip();
+        let mut node = Self { others: [threads.len() - users.len(), 0], actors, ..Self::default() };
+        let has_runtime = threads.iter().any(|it| it.is_in("tokio::runtime::") && !it.is_in("peer_runtime::io_thread"));
+        let executable = module::executable(sample);
+        if executable.as_ref().is_some_and(|(module, _)| module.lacks_lines(!users.is_empty())) {
+            node.note("source lines are missing: build the program with `debug = true` and `strip = false` in its cargo profile");
+        }
+        match pid.map(|pid| (pid, Memory::of(pid))) {
+            _ if !has_runtime && users.is_empty() => {}
+            Some((pid, Ok(memory))) => {
+                let needs_types = has_runtime || users.iter().any(|it| it.is_in(PARKING_LOT));
+                let tasks = executable.filter(|_| needs_types).map(|(module, image)| Tasks {
+                    types: module.tasks(),
+                    memory: &memory,
+                    image,
+                });
+                let watched = tasks.as_ref().map(|tasks| node.read(tasks, &users, budget)).unwrap_or_default();
+                node.watch(pid, tasks.as_ref(), watched, (threads, &users));
+                if let Some((tasks, earlier)) = tasks.zip(earlier) {
+                    node.add_cancelled(&Tasks { memory: earlier, ..tasks }, budget);
+                }
+            }
+            Some((_, Err(error))) if has_runtime => {
+                node.note(&format!("async tasks are missing: its memory cannot be read: {error}"))
+            }
+            None if has_runtime => node.note("async tasks are missing: `peer` reads them only on this machine"),
+            _ => {}
+        }
+        node.find_holders(&users);
+        node
+    }
+
+    fn note(&mut self, note: &str) {
+        self.notes.insert(note.to_owned());
+    }
+
+    /// Returns the tasks that run the user's code.
+    fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
+        // The tasks that the search finds in its share are still read.
+        let (search, deadline, mut all) = (Deadline::after(budget * 3 / 4), Deadline::after(budget), Vec::new());
+        for (thread, actor) in users.iter().zip(&mut self.actors) {
+            let calls = |part: &'static str| thread.calls.iter().filter(move |call| call.function.contains(part));
+            if actor.frames[0].function.contains("block_on") {
+                all.extend(calls("::block_on").find_map(|call| tasks.blocked_on(call)));
+            }
+            // With parking_lot, the futex belongs to the thread and not to the lock.
+            if let Some(lock) = calls(PARKING_LOT).find_map(|call| tasks.pointer(call, "&parking_lot::raw_")) {
+                actor.waits.iter_mut().for_each(|wait| wait.resource = Some(lock));
+            }
+        }
+        all.extend(tasks.find(search, &mut self.notes));
+        let is_cut = search.left().is_zero();
+        let watched =
+            |task: &Task| Watched { task: *task, first: tasks.read(*task), has_moved: false, running: 0, runnable: 0 };
+        let mut read: Vec<_> =
+            all.chunks(64).take_while(|_| !deadline.left().is_zero()).flatten().map(watched).collect();
+        let count = read.len();
+        if is_cut || count < all.len() {
+            self.note(&format!(
+                "the list of tasks is cut short: reading it has a budget of {}",
+                timeouts::display(budget)
+            ));
+        }
+        read.retain(|it| !it.first.branches.is_empty());
+        self.others[1] = count - read.len();
+        read
+    }
+
+    /// Adds the tasks. If anything looks stuck or busy, first measures what moves.
+    fn watch(
+        &mut self,
+        pid: u32,
+        tasks: Option<&Tasks<'_>>,
+        mut watched: Vec<Watched>,
+        (threads, users): (&[Thread], &[&Thread]),
+    ) {
+        let clients = sockets::clients(pid);
+        let descriptors: BTreeSet<u64> = clients.iter().filter_map(|client| client.descriptor).collect();
+        for branch in watched.iter_mut().flat_map(|it| &mut it.first.branches) {
+            branch.neglects_client =
+                branch.holds.iter().any(|held| matches!(held, Holding::UnreadSocket(it) if descriptors.contains(it)));
+        }
+        let counters = |thread: &Thread| Counters::of(pid, thread.tid?);
+        let is_busy = threads.iter().filter_map(counters).any(Counters::may_spin);
+        let ignored: Vec<Client> = clients.into_iter().filter(|client| client.is_ignored).collect();
+        let mut all = self.actors.iter().chain(watched.iter().flat_map(|it| &it.first.branches));
+        if is_busy || !ignored.is_empty() || all.any(Actor::is_notable) {
+            let before: Vec<_> = users.iter().map(|thread| counters(thread)).collect();
+            read_again(tasks, &mut watched);
+            for ((thread, actor), before) in users.iter().zip(&mut self.actors).zip(before) {
+                actor.progress = match before.zip(counters(thread)) {
+                    Some((before, after)) => before.until(after),
+                    None if thread.tid.is_none() => Progress::None,
+                    None => Progress::Moves,
+                };
+                // In `block_on`, the tasks say what spins.
+                if actor.progress == Progress::Spins && actor.frames[0].function.contains("block_on") {
+                    actor.progress = Progress::Moves;
+                }
+            }
+            self.ignores_client = !ignored.is_empty() && sockets::clients(pid).iter().any(|it| ignored.contains(it));
+        }
+        let thread_has_task = self.actors.iter().any(|it| it.is_in_runtime && it.progress != Progress::Moves);
+        for Watched { first, has_moved, running, runnable, .. } in watched {
+            let spins = is_busy && !thread_has_task && running > 0 && runnable > ROUNDS / 2;
+            let progress = match () {
+                () if spins => Progress::Spins,
+                // Its thread shows where it is now.
+                () if first.is_running => continue,
+                () if has_moved => Progress::Moves,
+                () => Progress::None,
+            };
+            self.actors.extend(first.branches.into_iter().map(|branch| Actor { progress, ..branch }));
+        }
+    }
+
+    /// Replaces the tasks by those of an earlier copy, if the server has cancelled handlers since.
+    fn add_cancelled(&mut self, earlier: &Tasks<'_>, budget: Duration) {
+        let read = Self::default().read(earlier, &[], budget / 4).into_iter().filter(|it| !it.first.is_running);
+        let mut before: Vec<Actor> = read.flat_map(|it| it.first.branches).collect();
+        let handlers = |actors: &[Actor]| actors.iter().filter(|actor| actor.is_handler).count();
+        if handlers(&before) <= handlers(&self.actors) {
+            return;
+        }
+        // The end of a handler frees what it held, so only tasks that are no part of its wait must still be the same.
+        let of_handlers = before.iter().filter(|it| it.is_handler);
+        let awaited: BTreeSet<u64> = of_handlers.filter_map(|it| it.wait()?.resource).collect();
+        let now: BTreeMap<_, _> =
+            self.actors.iter().map(|it| ((it.resources().last(), it.frames.as_ptr()), it.progress)).collect();
+        for actor in before.iter_mut().filter(|it| !it.is_handler && !it.resources().any(|it| awaited.contains(&it))) {
+            actor.progress = *now.get(&(actor.resources().last(), actor.frames.as_ptr())).unwrap_or(&Progress::Moves);
+        }
+        self.actors.retain(|actor| actor.is_thread || actor.progress == Progress::Spins);
+        self.actors.append(&mut before);
+        self.note("its tasks are shown as they were while the test waited: the server has cancelled the request since");
+    }
+
+    /// Finds the threads that hold what no task holds. A guard refers to its lock, so that address is on the stack of the
+    /// holder. It is on the stacks of the threads that wait for it, too.
+    fn find_holders(&mut self, users: &[&Thread]) {
+        let mut awaited: BTreeSet<u64> = self.actors.iter().filter_map(|actor| actor.wait()?.resource).collect();
+        for resource in self.actors.iter().flat_map(Actor::resources) {
+            awaited.remove(&resource);
+        }
+        // A thread in `block_on` has many stale words.
+        let may_hold = |actor: &Actor| actor.is_in_runtime || !actor.frames[0].function.contains("block_on");
+        for (thread, actor) in users.iter().zip(&mut self.actors).filter(|(_, it)| !awaited.is_empty() && may_hold(it))
+        {
+            let own = actor.wait().filter(|wait| wait.kind == WaitKind::Lock).and_then(|wait| wait.resource);
+            let held = thread.words.iter().filter(|word| awaited.contains(word) && Some(**word) != own);
+            actor.holds.extend(held.map(|word| Holding::Resource(*word)));
+        }
+    }
+}
+
+const PARKING_LOT: &str = "parking_lot::raw_";
+
+// busy: measures progress over a time
+#[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
+fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
+    let mut groups: BTreeMap<_, Vec<&mut Watched>> = BTreeMap::new();
+    for watched in all {
+        let TaskSample { is_running, is_scheduled, branches } = &watched.first;
+        let key = (branches[0].frames.as_ptr(), branches[0].is_notable(), *is_running || *is_scheduled);
+        groups.entry(key).or_default().push(watched);
+    }
+    let is_same =
+        |(a, b): (&Actor, &Actor)| Arc::ptr_eq(&a.frames, &b.frames) && a.waits == b.waits && a.holds == b.holds;
+    for _ in 0..ROUNDS {
+        std::thread::sleep(PROGRESS / ROUNDS);
+        let Some(tasks) = tasks else { continue };
+        for watched in groups.values_mut().flat_map(|group| group.iter_mut().take(ALIKE)) {
+            let (first, now) = (&watched.first.branches, tasks.read(watched.task));
+            watched.has_moved |= first.len() != now.branches.len() || !first.iter().zip(&now.branches).all(is_same);
+            watched.running += u32::from(now.is_running);
+            watched.runnable += u32::from(now.is_running || now.is_scheduled);
+        }
+    }
+    for group in groups.values_mut().filter(|group| group.len() > ALIKE) {
+        let has_moved = group[ALIKE - 1].has_moved;
+        group[ALIKE..].iter_mut().for_each(|watched| watched.has_moved = has_moved);
+    }
+}

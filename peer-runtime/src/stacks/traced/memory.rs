@@ -1,0 +1,143 @@
+//! The memory of another process, which keeps running.
+
+use std::fs::{self, File};
+use std::io;
+use std::ops::{ControlFlow, Range};
+use std::os::unix::fs::FileExt;
+
+/// The bytes of one read: of a value and what follows it, and of a heap.
+const BLOCK: usize = 1 << 10;
+const CHUNK: usize = 256 << 10;
+/// The pages whose state is read at once.
+const PAGES: u64 = 16 << 10;
+
+pub(super) struct Memory {
+    pid: u32,
+    file: File,
+    /// The heaps and stacks at an earlier time, in the order of their addresses. Empty for the present.
+    copy: Vec<(u64, Vec<u8>)>,
+}
+
+impl Memory {
+    pub(super) fn of(pid: u32) -> io::Result<Self> {
+        Ok(Self { pid, file: File::open(format!("/proc/{pid}/mem"))?, copy: Vec::new() })
+    }
+
+    /// Copies the heaps and stacks, if they have at most `limit` bytes.
+    pub(super) fn copied(self, limit: u64) -> Option<Self> {
+        if self.heaps().iter().map(|(used, _)| used).sum::<u64>() > limit {
+            return None;
+        }
+        let mut copy = Vec::new();
+        let scanned = self.scan(&mut |start, bytes| {
+            copy.extend((!bytes.is_empty()).then(|| (start, bytes.to_vec())));
+            ControlFlow::Continue(())
+        });
+        copy.sort_by_key(|(start, _)| *start);
+        scanned.is_continue().then_some(Self { copy, ..self })
+    }
+
+    /// Visits the used parts of all heaps and stacks, the small ones first. For unused parts, the bytes are empty.
+    pub(super) fn scan(&self, visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
+        if !self.copy.is_empty() {
+            return self.copy.iter().try_for_each(|(start, bytes)| visit(*start, bytes));
+        }
+        let (mut buffer, page) = (vec![0; CHUNK], rustix::param::page_size() as u64);
+        let table = File::open(format!("/proc/{}/pagemap", self.pid)).ok();
+        for (_, heap) in self.heaps() {
+            for first in (heap.start / page..heap.end / page).step_by(PAGES as usize) {
+                visit(first * page, &[])?;
+                for pages in used_pages(table.as_ref(), first..(first + PAGES).min(heap.end / page)) {
+                    for start in (pages.start * page..pages.end * page).step_by(CHUNK) {
+                        let size = CHUNK.min((pages.end * page - start) as usize);
+                        let size = self.file.read_at(&mut buffer[..size], start).unwrap_or(0);
+                        visit(start, &buffer[..size])?;
+                    }
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// The private mappings without a file, and how many of their bytes are used.
+    fn heaps(&self) -> Vec<(u64, Range<u64>)> {
+        let text = fs::read_to_string(format!("/proc/{}/smaps", self.pid)).unwrap_or_default();
+        let heap = |before: &str, after: &str| {
+            let (start, end) = before.rsplit('\n').next()?.split_once('-')?;
+            let [start, end] = [start, end].map(|text| u64::from_str_radix(text, 16).ok());
+            let kib = |name| after.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok();
+            let (used, range) = ((kib("\nRss:")? + kib("\nSwap:").unwrap_or(0)) << 10, start?..end?);
+            // A sanitizer reserves terabytes for its shadow memory.
+            (used > 0 && range.end - range.start < 1 << 40).then_some((used, range))
+        };
+        let parts: Vec<&str> = text.split(" rw-p 00000000 00:00 ").collect();
+        let mut heaps: Vec<_> = parts.windows(2).filter_map(|pair| heap(pair[0], pair[1])).collect();
+        heaps.sort_by_key(|(used, _)| *used);
+        heaps
+    }
+
+    pub(super) fn reader(&self) -> Reader<'_> {
+        Reader { memory: self, blocks: Vec::new() }
+    }
+
+    fn block(&self, at: u64) -> Option<Vec<u8>> {
+        let copied = self.copy[..self.copy.partition_point(|(start, _)| *start <= at)].last();
+        if let Some(rest @ [_, ..]) = copied.and_then(|(start, bytes)| bytes.get((at - start) as usize..)) {
+            return Some(rest[..rest.len().min(BLOCK)].to_vec());
+        }
+        let mut block = vec![0; BLOCK];
+        let size = self.file.read_at(&mut block, at).ok()?;
+        block.truncate(size);
+        Some(block)
+    }
+}
+
+/// The runs of pages that are in memory or in swap. Without the table, all are.
+fn used_pages(table: Option<&File>, pages: Range<u64>) -> Vec<Range<u64>> {
+    let mut entries = vec![0; (pages.end - pages.start) as usize * 8];
+    if table.is_none_or(|table| table.read_exact_at(&mut entries, pages.start * 8).is_err()) {
+        return vec![pages];
+    }
+    let (mut runs, mut start, mut page, mut rest) = (Vec::new(), pages.start, pages.start, &entries[..]);
+    // The two highest bits of each entry say so.
+    while let [_, _, _, _, _, _, _, flags, more @ ..] = rest {
+        if *flags >> 6 == 0 {
+            if start < page {
+                runs.push(start..page);
+            }
+            start = page + 1;
+        }
+        (page, rest) = (page + 1, more);
+    }
+    runs.push(start..page);
+    runs
+}
+
+/// Reads values that are near each other with one system call.
+pub(super) struct Reader<'a> {
+    memory: &'a Memory,
+    blocks: Vec<(u64, Vec<u8>)>,
+}
+
+impl Reader<'_> {
+    pub(super) fn word(&mut self, at: u64) -> Option<u64> {
+        self.number(at, 8)
+    }
+
+    /// The unsigned number of `size` bytes, or its low 8 bytes.
+    pub(super) fn number(&mut self, at: u64, size: u64) -> Option<u64> {
+        let read = |(start, bytes): &(u64, Vec<u8>)| match (size, bytes.get(at.wrapping_sub(*start) as usize..)?) {
+            (1, &[a, ..]) => Some(a.into()),
+            (2, &[a, b, ..]) => Some(u16::from_le_bytes([a, b]).into()),
+            (4, &[a, b, c, d, ..]) => Some(u32::from_le_bytes([a, b, c, d]).into()),
+            (8.., &[a, b, c, d, e, f, g, h, ..]) => Some(u64::from_le_bytes([a, b, c, d, e, f, g, h])),
+            _ => None,
+        };
+        if let Some(number) = self.blocks.iter().rev().find_map(read) {
+            return Some(number);
+        }
+        let start = at - at % 128;
+        self.blocks.push((start, self.memory.block(start)?));
+        read(self.blocks.last()?)
+    }
+}

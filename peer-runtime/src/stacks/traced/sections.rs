@@ -1,0 +1,19 @@
+//! The sections of an executable or a library.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use object::{Object, ObjectSection};
+
+/// A file that stays mapped until this process ends.
+pub(super) type Elf = &'static object::File<'static>;
+
+/// The addresses and the content of a section. Read a compressed section only once: its content is never freed.
+pub(super) fn section(object: Elf, name: &str) -> Option<(Range<u64>, &'static [u8])> {
+    let section = object.section_by_name(name)?;
+    let data = match section.uncompressed_data().ok()? {
+        Cow::Borrowed(data) => data,
+        Cow::Owned(data) => data.leak(),
+    };
+    Some((section.address()..section.address().checked_add(section.size())?, data))
+}

@@ -1,0 +1,81 @@
+//! The symbol table of one file. Users build this crate without optimization, so nothing here sorts or decodes all names.
+
+use std::ffi::CStr;
+
+use object::NativeEndian;
+use object::elf::{STT_FUNC, Sym64};
+
+use super::sections::{Elf, section};
+
+/// The bytes of code that share a bucket.
+const BUCKET: u64 = 16 << 10;
+
+pub(super) struct Symbols {
+    /// The functions, by their address divided by [`BUCKET`].
+    buckets: Vec<Vec<&'static Sym64<NativeEndian>>>,
+    strings: &'static [u8],
+}
+
+impl Symbols {
+    pub(super) fn of(object: Elf) -> Self {
+        let data = |name| section(object, name).map(|(_, data)| data);
+        let tables = data(".symtab").zip(data(".strtab")).or_else(|| data(".dynsym").zip(data(".dynstr")));
+        let (table, strings) = tables.unwrap_or_default();
+        let end = section(object, ".text").map_or(0, |(range, _)| range.end.min(u32::MAX.into()));
+        let mut buckets = vec![Vec::new(); (end / BUCKET + 1) as usize];
+        for symbol in object::pod::slice_from_all_bytes::<Sym64<NativeEndian>>(table).unwrap_or_default() {
+            if symbol.st_type() == STT_FUNC
+                && let Some(bucket) = buckets.get_mut((address(symbol) / BUCKET) as usize)
+            {
+                bucket.push(symbol);
+            }
+        }
+        Self { buckets, strings }
+    }
+
+    /// The address and the name of the function that contains an address.
+    pub(super) fn containing(&self, at: u64) -> Option<(u64, String)> {
+        let mut before = self.buckets.get(..=(at / BUCKET) as usize)?.iter().rev();
+        let symbol = before.find_map(|all| all.iter().filter(|it| address(it) <= at).max_by_key(|it| address(it)))?;
+        let name = CStr::from_bytes_until_nul(self.name(symbol)).ok()?.to_str().ok()?;
+        (at - address(symbol) < symbol.st_size.get(NativeEndian)).then(|| (address(symbol), demangled(name)))
+    }
+
+    /// The addresses of the Rust functions whose mangled path begins so, in a crate or in any: `7runtime4task`.
+    pub(super) fn find<'a>(&'a self, of_crate: Option<&'a str>, path: &'a str) -> impl Iterator<Item = u64> + 'a {
+        self.buckets.iter().flatten().filter_map(move |symbol| {
+            let (name, rest) = split_crate(self.name(symbol))?;
+            (rest.starts_with(path.as_bytes()) && of_crate.is_none_or(|of| of.as_bytes() == name))
+                .then(|| address(symbol))
+        })
+    }
+
+    /// The name of a symbol, and all names behind it.
+    fn name(&self, symbol: &Sym64<NativeEndian>) -> &'static [u8] {
+        self.strings.get(symbol.st_name.get(NativeEndian) as usize..).unwrap_or_default()
+    }
+}
+
+fn address(symbol: &Sym64<NativeEndian>) -> u64 {
+    symbol.st_value.get(NativeEndian)
+}
+
+/// Splits a mangled name into its crate and the rest: `_ZN2kv4main..`, or `_RNvCs1f_2kv4main`.
+fn split_crate(name: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut rest = match name {
+        [b'_', b'Z', b'N', rest @ ..] => rest,
+        [b'_', b'R', rest @ ..] => &rest[rest.iter().position(|byte| *byte == b'_')? + 1..],
+        _ => return None,
+    };
+    let mut length = 0;
+    while let [digit @ b'0'..=b'9', more @ ..] = rest
+        && length < 1000
+    {
+        (length, rest) = (length * 10 + (digit - b'0') as usize, more);
+    }
+    rest.split_at_checked(length)
+}
+
+pub(super) fn demangled(name: &str) -> String {
+    format!("{:#}", rustc_demangle::demangle(name))
+}

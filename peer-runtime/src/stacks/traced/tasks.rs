@@ -1,0 +1,180 @@
+//! Finds the tokio tasks in the memory of a process, and reads where they wait.
+//!
+//! A task begins with a header that points to a vtable, and the vtable has the task's `poll` function. The debug
+//! information of that function has the type of the future. An async function is an enum with a variant for each `await`.
+
+mod awaits;
+mod entries;
+mod library;
+mod plan;
+mod types;
+mod walk;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+
+use addr2line::gimli::{self, Operation};
+use entries::Entries;
+use library::{TaskLayout, Unreadable};
+use plan::{Plan, Plans, Role};
+use types::Types;
+use walk::{Interned, Walk};
+
+use super::actor::{Actor, Holding};
+use super::memory::Memory;
+use super::symbols::Symbols;
+use super::thread::Call;
+use super::units::Units;
+use crate::mutex::Mutex;
+use crate::timeouts::Deadline;
+
+/// The most tasks that are read of one node.
+const TASKS: usize = 50_000;
+
+/// The numbers that DWARF has for the stack pointer and the frame pointer.
+const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
+
+/// What is known about the tasks of one executable.
+pub(super) struct TaskTypes {
+    plans: Plans,
+    interned: Interned,
+    /// By the address of their `poll`; `None` until such a task is found.
+    layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
+}
+
+impl TaskTypes {
+    pub(super) fn of(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
+        let layouts = symbols.find(Some("tokio"), library::POLL).map(|poll| (poll, None)).collect();
+        Self { plans: Plans::new(Types::of(Entries::of(units)), root), interned: Interned::new(), layouts }
+    }
+
+    fn layout(&mut self, poll: u64) -> Option<Result<TaskLayout, Unreadable>> {
+        Some(*self.layouts.get_mut(&poll)?.get_or_insert_with(|| TaskLayout::of(&mut self.plans.types, poll)))
+    }
+
+    /// The layout of any task: all have the same header. The user's code comes first in an executable.
+    fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
+        let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
+        polls.iter().find_map(|poll| self.layout(*poll).filter(Result::is_ok)).or_else(|| self.layout(*polls.first()?))
+    }
+}
+
+/// A task, or the future that a thread runs with `block_on`.
+#[derive(Clone, Copy)]
+pub(super) struct Task {
+    pub(super) address: u64,
+    /// The offset of its state.
+    state: Option<u64>,
+    future: (u64, &'static Plan),
+}
+
+/// A task at one moment.
+#[derive(Default)]
+pub(super) struct TaskSample {
+    pub(super) is_running: bool,
+    pub(super) is_scheduled: bool,
+    /// For a task that is running, where it waited last.
+    pub(super) branches: Vec<Actor>,
+}
+
+/// Reads the tasks of one process.
+pub(super) struct Tasks<'a> {
+    pub(super) types: &'a Mutex<TaskTypes>,
+    pub(super) memory: &'a Memory,
+    /// The addresses of the executable, from its address 0.
+    pub(super) image: Range<u64>,
+}
+
+impl Tasks<'_> {
+    /// Finds the tasks until `deadline`. Adds a note if some are missing for another reason.
+    pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
+        let mut note = |why| {
+            notes.insert(String::from(match why {
+                Unreadable::NoTypes => "async tasks are missing: build the program with `debug = true`, `strip = false` and `split-debuginfo = \"off\"` in its cargo profile",
+                Unreadable::UnknownLayout => "async tasks are missing: `peer` does not know the layout of tasks in this build of tokio",
+            }));
+        };
+        let (mut tasks, mut vtables) = (Vec::new(), BTreeMap::new());
+        let Some(Ok(header)) = self.types.lock().header().map(|header| header.map_err(&mut note)) else { return tasks };
+        // The caller notices a deadline that has passed.
+        let _ = self.memory.scan(&mut |start, bytes| {
+            for (offset, vtable) in headers(bytes, &header, &self.image) {
+                let future = vtables.entry(vtable).or_insert_with(|| {
+                    let poll = self.memory.reader().word(vtable + header.poll)?.checked_sub(self.image.start)?;
+                    let mut types = self.types.lock();
+                    let (at, stage) = types.layout(poll)?.map_err(&mut note).ok()?.stage;
+                    Some((at, types.plans.of(stage, Role::Awaited)))
+                });
+                tasks.extend(future.map(|future| Task { address: start + offset, state: Some(header.state), future }));
+            }
+            if tasks.len() > TASKS || deadline.left().is_zero() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        if tasks.len() > TASKS {
+            tasks.truncate(TASKS);
+            notes.insert(format!("the list of tasks is cut short after {TASKS} tasks"));
+        }
+        tasks
+    }
+
+    /// The future of a call of tokio's `block_on`.
+    pub(super) fn blocked_on(&self, call: &Call) -> Option<Task> {
+        let (address, of) = self.local(call, "Pin<&mut ")?;
+        Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
+    }
+
+    /// The value of the pointer in a call whose type begins so.
+    pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {
+        self.memory.reader().word(self.local(call, of_type)?.0)
+    }
+
+    /// The address and the type of a local variable. Optimized code has few at a fixed address.
+    fn local(&self, call: &Call, of_type: &str) -> Option<(u64, entries::Id)> {
+        let entries = &mut self.types.lock().plans.types.entries;
+        let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
+        let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
+        let frame = call.registers[REGISTERS.iter().position(|number| *number == register.0)?];
+        function.below(8, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]).into_iter().find_map(|local| {
+            let Operation::FrameOffset { offset } = local.operation(gimli::DW_AT_location)? else { return None };
+            let of = local.reference(gimli::DW_AT_type)?;
+            entries.get(of)?.name().starts_with(of_type).then_some((frame.wrapping_add_signed(offset), of))
+        })
+    }
+
+    pub(super) fn read(&self, task: Task) -> TaskSample {
+        let mut memory = self.memory.reader();
+        let state = task.state.map_or(Some(0), |state| memory.word(task.address + state));
+        let Some(state) = state.filter(|state| state & library::COMPLETE == 0) else { return TaskSample::default() };
+        let TaskTypes { plans, interned, .. } = &mut *self.types.lock();
+        let (offset, plan) = task.future;
+        let mut branches = Walk::new(plans, interned, memory, self.image.start).branches(plan, task.address + offset);
+        // A `JoinHandle` waits for this address.
+        branches.iter_mut().for_each(|branch| branch.holds.push(Holding::Resource(task.address)));
+        TaskSample { is_running: state & library::RUNNING != 0, is_scheduled: state & library::NOTIFIED != 0, branches }
+    }
+}
+
+/// The offsets in `bytes` that look like the header of a live task, each with its vtable.
+fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u64)> {
+    let word = |at: u64| bytes.get(at as usize..).and_then(<[u8]>::first_chunk).map_or(0, |it| u64::from_le_bytes(*it));
+    // This loop runs eight million times for each GiB, without optimization. So it first compares one byte: the highest
+    // one that the addresses of the executable use.
+    let byte = u64::from(image.end.max(1).ilog2() / 8);
+    let [low, high] = [image.start, image.end].map(|address| address.to_le_bytes()[byte as usize]);
+    let (mut found, mut at, size) = (Vec::new(), layout.vtable + byte, bytes.len() as u64);
+    while at < size {
+        if low <= bytes[at as usize] && bytes[at as usize] <= high {
+            let (start, vtable) = (at - byte - layout.vtable, word(at - byte));
+            // The state has flags, and above them a count of references. An allocator writes pointers into freed tasks.
+            let is_live = |state| state & library::COMPLETE == 0 && (8..1 << 32).contains(&state);
+            if image.contains(&vtable) && is_live(word(start + layout.state)) && word(start + layout.owner) != 0 {
+                found.push((start, vtable));
+            }
+        }
+        at += layout.alignment;
+    }
+    found
+}

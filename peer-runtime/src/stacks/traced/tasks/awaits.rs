@@ -1,0 +1,45 @@
+//! The frame of an async function that waits: its name, and the line of its `await`.
+
+use std::fs;
+use std::path::Path;
+
+use super::types::{Type, Types};
+use crate::stack_frame::{StackFrame, is_users_file};
+
+/// The states before those of the `await`s: not started, returned, panicked.
+pub(super) const FIRST_AWAIT: usize = 3;
+
+/// The path of the async function that returns this future, or else that of the type.
+pub(super) fn function(types: &mut Types, future: &Type) -> String {
+    // The debug information has `{impl#3}` in place of the type, which `self` has.
+    let arguments = future.members.first().filter(|_| future.is_async()).map(|start| types.get(start.of));
+    let owner = arguments.and_then(|it| it.member("self")).map(|it| types.get(it.of).name);
+    let owner = owner.and_then(|name| name.split('<').next()?.rsplit("::").next());
+    let part = |part| match part {
+        part if str::starts_with(part, "{impl#") => owner,
+        part => Some(part).filter(|part| !part.starts_with('{')),
+    };
+    future.path.split("::").filter_map(part).collect::<Vec<_>>().join("::")
+}
+
+/// The frame of a future in one of its states. If the `await` is in a library's macro, also the name of that macro.
+pub(super) fn frame(
+    types: &mut Types,
+    future: &Type,
+    state: usize,
+    root: &str,
+) -> Option<(StackFrame, Option<String>)> {
+    let declared = |state: usize| future.members[state].declared.as_ref();
+    let ((file, line), (own, start), function) = (declared(state)?, declared(0)?, function(types, future));
+    if is_users_file(file, root) || !is_users_file(own, root) {
+        return Some((StackFrame::at(function, &format!("{file}:{line}"), root), None));
+    }
+    // `select!` and `join!` are in files with their names. The source shows where the function uses them.
+    let name = format!("{}!", Path::new(file).file_stem()?.to_str()?.trim_end_matches("_mod"));
+    let earlier = (FIRST_AWAIT..state).filter_map(declared).filter(|(other, _)| other == file).count();
+    let (source, body) = (fs::read_to_string(own).unwrap_or_default(), *start..=declared(1)?.1);
+    let is_use = |text: &str| text.split("//").next().is_some_and(|code| code.contains(&name));
+    let found = (1..).zip(source.lines()).filter(|(line, text)| body.contains(line) && is_use(text)).nth(earlier);
+    let line = found.map_or(*start, |(line, _)| line);
+    Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
+}

@@ -1,0 +1,168 @@
+//! All that is assumed about the private types of tokio and other libraries: their names and those of their fields.
+//! Offsets come from the debug information.
+
+use addr2line::gimli;
+
+use super::entries::Id;
+use super::types::{Type, Types};
+use crate::stacks::traced::actor::WaitKind;
+
+/// The mangled path of the function in the vtable of each task.
+pub(super) const POLL: &str = "7runtime4task3raw4poll";
+
+/// Bits of a task's state. Debug information has no constants.
+pub(super) const RUNNING: u64 = 1;
+pub(super) const COMPLETE: u64 = 2;
+pub(super) const NOTIFIED: u64 = 4;
+
+/// Tokio's locks and bounded channels are built on this type.
+const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
+const ONESHOT: &str = "tokio::sync::oneshot::Inner";
+const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
+const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
+
+/// Where the parts of a task are.
+#[derive(Clone, Copy)]
+pub(super) struct TaskLayout {
+    pub(super) alignment: u64,
+    pub(super) state: u64,
+    pub(super) vtable: u64,
+    /// The id of the runtime. It is zero in the copies that `spawn` leaves on a stack, and for `spawn_blocking`.
+    pub(super) owner: u64,
+    /// The offset of `poll` in the vtable.
+    pub(super) poll: u64,
+    /// The enum that has the future while the task lives.
+    pub(super) stage: (u64, Id),
+}
+
+/// Why the tasks of a program cannot be read.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Unreadable {
+    NoTypes,
+    UnknownLayout,
+}
+
+impl TaskLayout {
+    /// The layout of the tasks that the function at `poll` runs.
+    pub(super) fn of(types: &mut Types, poll: u64) -> Result<Self, Unreadable> {
+        let function = types.entries.at_address(poll).ok_or(Unreadable::NoTypes)?;
+        let locals = types.entries.origin(function).below(3, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]);
+        let missing = if locals.is_empty() { Unreadable::NoTypes } else { Unreadable::UnknownLayout };
+        let of_local = |local| {
+            let of = types.get(types.entries.origin(local).reference(gimli::DW_AT_type)?);
+            let (_, cell) = types.behind(of, "tokio::runtime::task::core::Cell")?;
+            let [state, vtable, owner] = ["state", "vtable", "owner_id"].map(|it| types.field(cell, &["header", it]));
+            let functions = types.get(vtable?.1.target?);
+            let stage = types.field(cell, &["core", "stage"])?;
+            let (at, stage) = types.find(stage, &|it| it.member("Running").is_some())?;
+            let (alignment, poll) = (cell.1.alignment.max(8), functions.member("poll")?.offset);
+            Some(Self { alignment, state: state?.0, vtable: vtable?.0, owner: owner?.0, poll, stage: (at, stage.id) })
+        };
+        locals.into_iter().find_map(of_local).ok_or(missing)
+    }
+}
+
+/// Leads from a value to an address: the pointer at one offset, plus another offset.
+#[derive(Clone, Copy)]
+pub(super) struct Route(pub(super) u64, pub(super) u64);
+
+/// What a value says about the task that has it.
+#[derive(Clone, Copy)]
+pub(super) enum Meaning {
+    /// The task waits, perhaps for something that another task holds.
+    Wait(WaitKind, Option<Route>),
+    /// A guard, a permit, or the sender of a reply.
+    Hold(Route),
+    /// The receiver of a channel: its capacity if it has one, and its counts of messages and senders.
+    Receiver { capacity: Option<Route>, sent: Route, received: Route, senders: Route },
+    /// A TCP connection: the offset of its descriptor, and two words that are zero unless a task waits to read.
+    Socket { descriptor: u64, readers: [Route; 2] },
+}
+
+fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
+    let (pointer, part) = types.behind(of, path)?;
+    let (offset, field) = types.field(part, fields)?;
+    // For an `Option` of pointers, the pointer that is null in `None`.
+    Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
+}
+
+/// The meaning of a value that a task awaits.
+pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
+    let (kind, resource) = match of.path.as_str() {
+        "tokio::sync::batch_semaphore::Acquire" => {
+            return Some(Meaning::Wait(WaitKind::Permit, of.member("semaphore").map(|it| Route(it.offset, 0))));
+        }
+        "tokio::sync::oneshot::Receiver" => (WaitKind::Reply, Some(ONESHOT)),
+        "tokio::runtime::task::join::JoinHandle" => (WaitKind::Join, Some("tokio::runtime::task::core::Header")),
+        "tokio::sync::notify::Notified" => (WaitKind::Event, None),
+        "tokio::time::sleep::Sleep" => (WaitKind::Timer, None),
+        "futures_util::lock::mutex::MutexLockFuture" => (WaitKind::Lock, None),
+        "tokio::io::poll_evented::PollEvented" | SOCKET => (WaitKind::Io, None),
+        RECEIVER | "tokio_util::sync::cancellation_token::WaitForCancellationFuture" => (WaitKind::Message, None),
+        _ if of.is_async() => (of_function(&of.path).filter(|kind| kind.is_idle())?, None),
+        _ => return None,
+    };
+    Some(Meaning::Wait(kind, resource.and_then(|path| route(types, of, path, &[]))))
+}
+
+/// What an async function of tokio waits for.
+pub(super) fn of_function(path: &str) -> Option<WaitKind> {
+    let mut parts = path.strip_prefix("tokio::")?.split("::");
+    match (parts.next()?, parts.next()?) {
+        ("sync", "mutex" | "rwlock") => Some(WaitKind::Lock),
+        ("sync", "semaphore") => Some(WaitKind::Permit),
+        ("sync", "barrier") => Some(WaitKind::Event),
+        ("sync", "mpsc") if path.contains("::send") || path.contains("::reserve") => Some(WaitKind::FullChannel),
+        ("sync", "mpsc" | "broadcast" | "watch") | ("signal", _) => Some(WaitKind::Message),
+        ("net", _) => Some(WaitKind::Io),
+        ("time", "interval") => Some(WaitKind::Timer),
+        _ => None,
+    }
+}
+
+/// The meaning of a value that a task owns.
+pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
+    let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
+    let held = match of.path.as_str() {
+        path if is_guard && path.starts_with("tokio::sync::") => SEMAPHORE,
+        path if is_guard && path.starts_with("std::sync::") => "std::sys::",
+        path if is_guard && path.starts_with("lock_api::") => "parking_lot::raw_",
+        "tokio::sync::oneshot::Sender" => ONESHOT,
+        RECEIVER => {
+            let mut count = |fields| route(types, of, "tokio::sync::mpsc::chan::Chan", fields);
+            let (sent, received) = (count(&["tx", "tail_position"])?, count(&["rx_fields", "index"])?);
+            let senders = count(&["tx_count"])?;
+            return Some(Meaning::Receiver { capacity: route(types, of, SEMAPHORE, &[]), sent, received, senders });
+        }
+        SOCKET => {
+            let (descriptor, _) = types.find((0, of), &|it| it.name == "OwnedFd")?;
+            let mut waiter = |field| route(types, of, "tokio::runtime::io::scheduled_io::Waiters", &[field]);
+            return Some(Meaning::Socket { descriptor, readers: [waiter("reader")?, waiter("head")?] });
+        }
+        _ => return None,
+    };
+    route(types, of, held, &[]).map(Meaning::Hold)
+}
+
+/// Whether the futures in a value are request handlers.
+pub(super) fn has_handlers(of: &Type) -> bool {
+    ["hyper::proto::h1::dispatch::Server", "hyper::proto::h2::server::H2Stream"].contains(&of.path.as_str())
+}
+
+/// Whether the target of a pointer belongs to the task that has the pointer.
+pub(super) fn is_followed(pointer: &Type) -> bool {
+    let unique = ["alloc::boxed::Box<", "&mut ", "*mut futures_util::stream::futures_unordered::task::Task<"];
+    // The halves of a connection share it.
+    let shared = pointer.name.trim_start_matches('&').trim_start_matches("*const alloc::sync::ArcInner<");
+    unique.iter().any(|start| pointer.name.starts_with(start)) || shared.starts_with(SOCKET)
+}
+
+/// Whether a field says nothing about what its future waits for.
+pub(super) fn is_skipped(of: &Type, field: &str) -> bool {
+    matches!(
+        (of.path.as_str(), field),
+        ("tokio::time::timeout::Timeout", "delay")
+            | ("tokio::runtime::task::core::Stage", "Finished")
+            | ("futures_util::stream::futures_unordered::task::Task", "next_ready_to_run")
+    )
+}

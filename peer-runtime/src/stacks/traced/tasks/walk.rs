@@ -1,0 +1,166 @@
+//! Reads one future from memory. The process runs meanwhile, so any value may be garbage.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::library::{Meaning, Route};
+use super::plan::{Plan, Plans, Step};
+use crate::stack_frame::StackFrame;
+use crate::stacks::traced::actor::{Actor, Holding, Wait, WaitKind};
+use crate::stacks::traced::memory::Reader;
+
+/// The most values that are read of one task, the deepest nesting, and the most futures of one slice.
+const VALUES: u32 = 4000;
+const DEPTH: u32 = 200;
+const ELEMENTS: u64 = 64;
+
+/// The frames that tasks share, by the addresses of their parts.
+pub(super) type Interned = BTreeMap<Vec<usize>, Arc<[StackFrame]>>;
+
+/// What the futures around a value say about it.
+#[derive(Clone, Copy, Default)]
+struct Around {
+    depth: u32,
+    purpose: Option<(WaitKind, &'static str)>,
+    is_handler: bool,
+}
+
+pub(super) struct Walk<'a> {
+    plans: &'a mut Plans,
+    interned: &'a mut Interned,
+    memory: Reader<'a>,
+    /// Where address 0 of the executable is.
+    base: u64,
+    left: u32,
+    followed: Vec<(u64, *const Plan)>,
+    /// The user's functions around the current value, outermost first, and what they hold and await.
+    frames: Vec<&'static StackFrame>,
+    holds: Vec<Holding>,
+    waits: Vec<(Wait, &'static str)>,
+    found: Vec<Actor>,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(plans: &'a mut Plans, interned: &'a mut Interned, memory: Reader<'a>, base: u64) -> Self {
+        let (followed, frames, holds, waits, found) = Default::default();
+        Self { plans, interned, memory, base, left: VALUES, followed, frames, holds, waits, found }
+    }
+
+    /// Returns each innermost function of the user in a future. `select!` and `join!` may have several.
+    pub(super) fn branches(mut self, plan: &'static Plan, address: u64) -> Vec<Actor> {
+        self.value(plan, address, Around::default());
+        self.found
+    }
+
+    fn value(&mut self, plan: &'static Plan, address: u64, mut around: Around) {
+        if self.left == 0 || around.depth == DEPTH {
+            return;
+        }
+        (self.left, around.depth) = (self.left - 1, around.depth + 1);
+        let (steps, is_handler) = (self.plans.steps(plan), around.is_handler);
+        let (holds, waits, found) = (self.holds.len(), self.waits.len(), self.found.len());
+        for (offset, step) in steps {
+            self.step(step, address.wrapping_add(*offset), &mut around);
+        }
+        if let [(_, Step::Function(_, callee)), ..] = steps {
+            let waits = self.waits.split_off(waits);
+            if self.found.len() == found || waits.iter().any(|(wait, _)| wait.kind.is_contention()) {
+                self.add_branch(callee, &waits, is_handler);
+            }
+            self.frames.pop();
+            self.holds.truncate(holds);
+        }
+    }
+
+    /// Returns `None` where memory cannot be read.
+    fn step(&mut self, step: &'static Step, at: u64, around: &mut Around) -> Option<()> {
+        match step {
+            Step::Function(frame, _) => self.frames.push(frame),
+            Step::Purpose(kind, name) => around.purpose = around.purpose.or(Some((*kind, name))),
+            Step::Handler => around.is_handler = true,
+            Step::Known(meaning, name) => self.known(*meaning, name, at, around)?,
+            Step::Enum((offset, size), variants) => {
+                let tag = self.memory.number(at.wrapping_add(*offset), *size)?;
+                let variant = |value| variants.iter().find(|(other, _)| *other == value);
+                self.value(variant(Some(tag)).or_else(|| variant(None))?.1?, at, *around);
+            }
+            Step::Pointer(plan) => self.follow(plan, at, *around)?,
+            Step::Object { pointer, vtable } => {
+                let vtable = self.memory.word(at.wrapping_add(*vtable))?.checked_sub(self.base)?;
+                let plan = self.plans.of_object(vtable)?;
+                self.follow(plan, at.wrapping_add(*pointer), *around)?;
+            }
+            Step::Slice { pointer, length, stride, element } => {
+                let start = self.address(at, Route(*pointer, 0))?;
+                for index in 0..self.memory.word(at.wrapping_add(*length))?.min(ELEMENTS) {
+                    self.value(element, start.wrapping_add(stride.wrapping_mul(index)), *around);
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn follow(&mut self, plan: &'static Plan, pointer: u64, around: Around) -> Option<()> {
+        let target = (self.address(pointer, Route(0, 0))?, std::ptr::from_ref(plan));
+        if !self.followed.contains(&target) {
+            self.followed.push(target);
+            self.value(plan, target.0, around);
+        }
+        Some(())
+    }
+
+    fn known(&mut self, meaning: Meaning, name: &'static str, at: u64, around: &Around) -> Option<()> {
+        match meaning {
+            Meaning::Wait(kind, route) => {
+                let (kind, name) = around.purpose.unwrap_or((kind, name));
+                let resource = route.and_then(|route| self.address(at, route));
+                self.waits.push((Wait { kind, resource }, name));
+            }
+            Meaning::Hold(route) => {
+                let resource = self.address(at, route)?;
+                self.holds.push(Holding::Resource(resource));
+            }
+            Meaning::Receiver { capacity, sent, received, senders } => {
+                let capacity = capacity.and_then(|route| self.address(at, route));
+                self.holds.extend(capacity.map(Holding::Resource));
+                let [sent, received, senders] = [sent, received, senders].map(|route| self.word(at, route));
+                // The end of the last sender counts as a message.
+                if sent?.saturating_sub(received?) > u64::from(senders? == 0) {
+                    self.holds.push(Holding::UnreadMessages { received: received? });
+                }
+            }
+            Meaning::Socket { descriptor, readers } => {
+                if readers.map(|route| self.word(at, route)) == [Some(0); 2] {
+                    let descriptor = self.memory.number(at.wrapping_add(descriptor), 4)?;
+                    self.holds.push(Holding::UnreadSocket(descriptor));
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn address(&mut self, at: u64, Route(pointer, offset): Route) -> Option<u64> {
+        self.memory.word(at.wrapping_add(pointer)).filter(|target| *target != 0)?.checked_add(offset)
+    }
+
+    fn word(&mut self, at: u64, route: Route) -> Option<u64> {
+        let address = self.address(at, route)?;
+        self.memory.word(address)
+    }
+
+    fn add_branch(&mut self, callee: &'static str, waits: &[(Wait, &'static str)], is_handler: bool) {
+        // The lock says more than a `Timeout` around it.
+        let callee = match waits {
+            [(wait, name)] if !wait.kind.is_idle() => name,
+            _ => callee,
+        };
+        let mut key = vec![callee.as_ptr().addr()];
+        key.extend(self.frames.iter().map(|frame| std::ptr::from_ref(*frame).addr()));
+        let frames = self.interned.entry(key).or_insert_with(|| {
+            let callee = (!callee.is_empty()).then(|| StackFrame::of_library(callee.to_owned()));
+            callee.into_iter().chain(self.frames.iter().rev().copied().cloned()).collect()
+        });
+        let (waits, holds) = (waits.iter().map(|(wait, _)| *wait).collect(), self.holds.clone());
+        self.found.push(Actor { frames: Arc::clone(frames), waits, holds, is_handler, ..Actor::default() });
+    }
+}

@@ -1,0 +1,105 @@
+//! Keeps the evidence of a request that hangs.
+//!
+//! hyper drops the handler of a request when its client gives up, which is before the test fails. So the memory of such a
+//! server is copied once when a connection from the test falls silent. Only a failed test reads the copy.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::sync::{Arc, Weak};
+use std::time::Instant;
+
+use super::memory::Memory;
+use super::module::Module;
+use super::sockets;
+use crate::mutex::Mutex;
+use crate::timeouts::{Deadline, UNANSWERED};
+use crate::{io_thread, sys, threads};
+
+/// The most memory that is copied of one node, in bytes.
+const LIMIT: u64 = 64 << 20;
+
+/// The inode of a socket, and how many segments with data it had sent when it fell silent.
+type Silence = (u64, u32);
+
+#[derive(Default)]
+struct Copies {
+    silent: BTreeSet<Silence>,
+    nodes: Vec<NodeCopy>,
+}
+
+struct NodeCopy {
+    pid: u32,
+    memory: Arc<Memory>,
+    reason: Silence,
+    /// When that connection was last seen to be silent.
+    seen: Instant,
+}
+
+static WATCHES: Mutex<Vec<Weak<Mutex<Copies>>>> = Mutex::new(Vec::new());
+
+/// Watches the connections to the nodes of one test, until it is dropped.
+pub(crate) struct Watch(tokio::task::JoinHandle<()>);
+
+impl Watch {
+    /// `pids` returns the nodes that run on this machine.
+    pub(crate) fn start(pids: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
+        Self(io_thread::spawn(async move {
+            Deadline::after(UNANSWERED).passed().await;
+            let copies = Arc::<Mutex<Copies>>::default();
+            WATCHES.lock().retain(|watch| watch.strong_count() > 0);
+            WATCHES.lock().push(Arc::downgrade(&copies));
+            loop {
+                let pids = pids();
+                // The last check may still be running.
+                if !pids.is_empty() && Arc::strong_count(&copies) == 1 {
+                    let copies = Arc::clone(&copies);
+                    // Without a thread there is no copy.
+                    let _ = threads::spawn("peer-requests", move || copies.lock().check(&pids));
+                }
+                Deadline::after(UNANSWERED / 2).passed().await;
+            }
+        }))
+    }
+}
+
+impl Drop for Watch {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Copies {
+    fn check(&mut self, pids: &[u32]) {
+        let silence = |(inode, descriptor): (u64, u64)| {
+            let (sent, since) = sys::tcp_silence(descriptor.try_into().ok()?)?;
+            (sent > 0 && since >= UNANSWERED).then_some((inode, sent))
+        };
+        let silent: BTreeSet<Silence> =
+            sockets::descriptors(std::process::id()).into_iter().filter_map(silence).collect();
+        let new: Vec<Silence> = silent.difference(&self.silent).copied().collect();
+        for &pid in pids.iter().filter(|pid| !new.is_empty() && cancels_requests(**pid)) {
+            let clients = sockets::clients(pid);
+            if let Some(&reason) = new.iter().find(|(inode, _)| clients.iter().any(|it| it.own_socket == Some(*inode)))
+            {
+                self.nodes.retain(|copy| copy.pid != pid);
+                let memory = Memory::of(pid).ok().and_then(|memory| memory.copied(LIMIT)).map(Arc::new);
+                self.nodes.extend(memory.map(|memory| NodeCopy { pid, memory, reason, seen: Instant::now() }));
+            }
+        }
+        self.nodes.iter_mut().filter(|copy| silent.contains(&copy.reason)).for_each(|copy| copy.seen = Instant::now());
+        self.nodes.retain(|copy| copy.seen.elapsed() < UNANSWERED * 2);
+        self.silent = silent;
+    }
+}
+
+fn cancels_requests(pid: u32) -> bool {
+    File::open(format!("/proc/{pid}/exe")).ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
+}
+
+/// The memory of a node while a connection to it was silent, if that silence lasted until a moment ago.
+pub(super) fn copy_of(pid: u32) -> Option<Arc<Memory>> {
+    let watches: Vec<_> = WATCHES.lock().iter().filter_map(Weak::upgrade).collect();
+    watches
+        .iter()
+        .find_map(|it| it.lock().nodes.iter().find(|copy| copy.pid == pid).map(|copy| Arc::clone(&copy.memory)))
+}
