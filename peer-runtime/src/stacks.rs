@@ -11,7 +11,7 @@ mod traced;
 mod view;
 
 #[cfg(not(feature = "stacks"))]
-pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash};
+pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
 #[cfg(feature = "stacks")]
-pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash};
+pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
 pub(crate) use view::{Functions, Hang, NodeStacks, Stack, Suspect};

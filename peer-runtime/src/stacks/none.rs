@@ -79,3 +79,7 @@ impl Watch {
         Self
     }
 }
+
+pub(crate) fn place_of_main(_: u32) -> Option<String> {
+    None
+}

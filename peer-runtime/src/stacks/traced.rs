@@ -108,6 +108,18 @@ pub(crate) fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
     Sample::of_crash(pid, notice).ok()
 }
 
+/// Says where the user's code is in the main thread of a process, or in the future that this thread runs.
+pub(crate) fn place_of_main(pid: u32) -> Option<String> {
+    let sample = sample::of_all(&[Some(pid)]).pop()??;
+    let main = unwind::threads(&sample, Lines::OfUser).into_iter().find(|thread| thread.tid == Some(pid))?;
+    let awaited = || {
+        let ((module, image), memory) = (module::executable(&sample)?, memory::Memory::of(pid).ok()?);
+        let tasks = tasks::Tasks { types: module.tasks(), memory: &memory, image };
+        place::place(&tasks.read(tasks.blocked_on(&main)?).branches.first()?.frames)
+    };
+    main.actor()?.is_in_block_on().then(awaited).flatten().or_else(|| place::place(&main.frames))
+}
+
 /// The stack of the thread that took it.
 pub(crate) struct OwnStack(Option<ThreadSample>);
 

@@ -130,8 +130,10 @@ impl Evidence<'_> {
         let call = running.iter().min_by_key(|(node, function, _)| std::cmp::Reverse(names(node, function)));
         // A call that the test waits for says more than a suspect. A cast may run a whole server.
         let in_flight = self.peers.functions().in_flight;
-        let call = call
-            .filter(|(node, function, _)| strong.is_none() || in_flight.contains(&(node.clone(), function.clone())));
+        let call = call.filter(|(node, function, path)| {
+            let is_there = |suspect: &Suspect| suspect.locations.iter().any(|at| path.contains(at));
+            strong.is_none_or(is_there) || in_flight.contains(&(node.clone(), function.clone()))
+        });
         let call = call.map(|(node, function, path)| format!("`{node}` still runs `{function}`, {path}"));
         let head = call.or_else(|| Some(strong?.text.clone())).map(FirstCause::lasting);
         let itself = || Some(FirstCause::lasting(format!("the test was still waiting {}", self.peers.place.as_ref()?)));
@@ -208,15 +210,11 @@ impl Evidence<'_> {
             notes.push(format!("perhaps unrelated: {}", suspect.text));
         }
         if self.has_waited {
-            let mut seen = BTreeSet::new();
-            for node in self.peers.stacks.nodes() {
-                notes.extend(
-                    node.notes
-                        .iter()
-                        .filter(|note| seen.insert((*note).clone()))
-                        .map(|note| format!("`{}`: {note}", node.node)),
-                );
-            }
+            let mut missing: BTreeSet<String> =
+                self.peers.stacks.nodes().into_iter().flat_map(|node| node.notes).collect();
+            // Once a node is blamed, only the bundle says that tasks are missing.
+            missing.retain(|note| !(said.starts_with('`') && note.starts_with("async tasks are missing")));
+            notes.extend(missing);
         }
         notes
     }

@@ -102,6 +102,10 @@ impl Actor {
         is_contended || self.is_handler || self.neglects_client || self.is_in_runtime || self.has_unread_messages()
     }
 
+    pub(super) fn is_in_block_on(&self) -> bool {
+        self.frames.first().is_some_and(|callee| callee.function.contains("block_on"))
+    }
+
     pub(super) fn innermost(&self) -> Option<&StackFrame> {
         self.frames.iter().find(|frame| frame.is_of_user())
     }

@@ -73,7 +73,7 @@ impl Inspection {
                 }
             }
             Some((_, Err(error))) if has_runtime => {
-                node.note(&format!("async tasks are missing: its memory cannot be read: {error}"))
+                node.note(&format!("async tasks are missing: the memory of the node cannot be read: {error}"))
             }
             None if has_runtime => node.note("async tasks are missing: `peer` reads them only on this machine"),
             _ => {}
@@ -91,12 +91,12 @@ impl Inspection {
         // The tasks that the search finds in its share are still read.
         let (search, deadline, mut all) = (Deadline::after(budget * 3 / 4), Deadline::after(budget), Vec::new());
         for (thread, actor) in users.iter().zip(&mut self.actors) {
-            let calls = |part: &'static str| thread.calls.iter().filter(move |call| call.function.contains(part));
-            if actor.frames[0].function.contains("block_on") {
-                all.extend(calls("::block_on").find_map(|call| tasks.blocked_on(call)));
+            let mut locking = thread.calls.iter().filter(|call| call.function.contains(PARKING_LOT));
+            if actor.is_in_block_on() {
+                all.extend(tasks.blocked_on(thread));
             }
             // With parking_lot, the futex belongs to the thread and not to the lock.
-            if let Some(lock) = calls(PARKING_LOT).find_map(|call| tasks.pointer(call, "&parking_lot::raw_")) {
+            if let Some(lock) = locking.find_map(|call| tasks.pointer(call, "&parking_lot::raw_")) {
                 actor.waits.iter_mut().for_each(|wait| wait.resource = Some(lock));
             }
         }
@@ -146,7 +146,7 @@ impl Inspection {
                     None => Progress::Moves,
                 };
                 // In `block_on`, the tasks say what spins.
-                if actor.progress == Progress::Spins && actor.frames[0].function.contains("block_on") {
+                if actor.progress == Progress::Spins && actor.is_in_block_on() {
                     actor.progress = Progress::Moves;
                 }
             }
@@ -184,7 +184,7 @@ impl Inspection {
         }
         self.actors.retain(|actor| actor.is_thread || actor.progress == Progress::Spins);
         self.actors.append(&mut before);
-        self.note("its tasks are shown as they were while the test waited: the server has cancelled the request since");
+        self.note("tasks are shown as they were while the test waited: the server has cancelled the request since");
     }
 
     /// Finds the threads that hold what no task holds. A guard refers to its lock, so that address is on the stack of the
@@ -195,7 +195,7 @@ impl Inspection {
             awaited.remove(&resource);
         }
         // A thread in `block_on` has many stale words.
-        let may_hold = |actor: &Actor| actor.is_in_runtime || !actor.frames[0].function.contains("block_on");
+        let may_hold = |actor: &Actor| actor.is_in_runtime || !actor.is_in_block_on();
         for (thread, actor) in users.iter().zip(&mut self.actors).filter(|(_, it)| !awaited.is_empty() && may_hold(it))
         {
             let own = actor.wait().filter(|wait| wait.kind == WaitKind::Lock).and_then(|wait| wait.resource);

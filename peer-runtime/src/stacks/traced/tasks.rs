@@ -23,7 +23,7 @@ use walk::{Interned, Walk};
 use super::actor::{Actor, Holding};
 use super::memory::Memory;
 use super::symbols::Symbols;
-use super::thread::Call;
+use super::thread::{Call, Thread};
 use super::units::Units;
 use crate::mutex::Mutex;
 use crate::timeouts::Deadline;
@@ -120,9 +120,10 @@ impl Tasks<'_> {
         tasks
     }
 
-    /// The future of a call of tokio's `block_on`.
-    pub(super) fn blocked_on(&self, call: &Call) -> Option<Task> {
-        let (address, of) = self.local(call, "Pin<&mut ")?;
+    /// The future of a thread in `block_on`.
+    pub(super) fn blocked_on(&self, thread: &Thread) -> Option<Task> {
+        let mut calls = thread.calls.iter().filter(|call| call.function.contains("::block_on"));
+        let (address, of) = calls.find_map(|call| self.local(call, "Pin<&mut "))?;
         Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
     }
 
