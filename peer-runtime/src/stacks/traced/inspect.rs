@@ -184,7 +184,7 @@ impl Inspection {
         }
         self.actors.retain(|actor| actor.is_thread || actor.progress == Progress::Spins);
         self.actors.append(&mut before);
-        self.note("tasks are shown as they were while the test waited: the server has cancelled the request since");
+        self.note("tasks are shown as they were while the test waited: that request has ended since");
     }
 
     /// Finds the threads that hold what no task holds. A guard refers to its lock, so that address is on the stack of the

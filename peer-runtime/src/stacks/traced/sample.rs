@@ -60,6 +60,7 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
     /// A thread that is traced cannot be traced again. Two tests may share a node.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
+    let _suspended: Vec<_> = pids.iter().flatten().map(|pid| crate::tracer::suspend(*pid)).collect();
     // The kernel lets only the tracing thread look, and lets all traced threads go when that thread ends.
     let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
     let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
