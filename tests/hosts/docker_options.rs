@@ -66,6 +66,20 @@ mod with_an_image {
         Ok(())
     }
 
+    /// Cargo writes no `CACHEDIR.TAG` into a directory that existed before.
+    #[peer_test]
+    async fn a_server_is_copied_from_an_untagged_target_directory_and_from_the_releases(image: &Image) -> peer::Result {
+        let folder = Folder::new();
+        std::fs::create_dir_all(folder.path("target/debug/.fingerprint"))?;
+        std::fs::create_dir_all(folder.path("peer-releases/commit"))?;
+        for path in ["target/debug/server", "peer-releases/commit/server"].map(|path| folder.path(path)) {
+            std::fs::copy(server(), &path)?;
+            let peer = ct_peer!({ on: image.host(), exec: path, args: ["--port", "0"] }).await?;
+            assert_eq!(peer.apply::<usize, _>("server", "rows", ()).await?, 0);
+        }
+        Ok(())
+    }
+
     #[peer_test]
     async fn a_container_joins_the_network_of_a_named_one(image: &Image) -> peer::Result {
         let (host, name) = (image.name().parse::<Host>()?, peer::random_name("db"));

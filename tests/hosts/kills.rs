@@ -83,6 +83,7 @@ pub(crate) async fn nothing_remains(
     let (start, mut random) = (begin.elapsed(), seeded());
     assert_ne!(list(), "", "the list misses the host of a running node");
     first.kill();
+    peer::comment(format!("{} kills; a start took {start:.1?}", rounds()));
     for _ in 1..rounds() {
         let origin = Origin::spawn(host, args, &set)?;
         pass(start.mul_f64(random.random())).await;

@@ -10,7 +10,8 @@ status=
 # A report needs a reader also after the origin has ended.
 { command exec 3>>"/proc/$origin/fd/2"; } 2>/dev/null
 trap : PIPE
-trap 'exit 143' TERM
+# A second signal must not end the cleanup.
+trap 'trap "" TERM; exit 143' TERM
 
 finish() {
     trap '' TERM
@@ -25,6 +26,7 @@ attach() {
     exec 4<&-
     wait $!
     status=$?
+    trap '' TERM
     exit "$status"
 }
 
