@@ -5,9 +5,10 @@ use std::path::Path;
 use peer::prelude::*;
 
 use crate::docker::{Image, docker, labelled};
+use crate::kills::{self, Origin};
+use crate::same;
 use crate::support::*;
 use crate::survivors::{drive, host_of_variables};
-use crate::{kills, same};
 
 #[peer_test]
 #[ignore = "run by `arguments_come_before_the_variables_and_the_directory_of_the_test`"]
@@ -18,15 +19,24 @@ async fn driven() -> peer::Result {
     Ok(())
 }
 
-/// Docker copies the files of a volume while it creates the container. `HOSTS_FILES` sets their number.
+/// Docker copies the files of a volume while it creates the container. `HOSTS_FILES` sets their number for the
+/// kills at random times.
 #[peer_test(timetrap = "5m", weight = 4)]
 async fn nothing_survives_kills_during_a_slow_creation_with_a_volume() -> peer::Result {
-    let image = Image::busybox("mkdir data; (cd data; seq ${HOSTS_FILES:-5000} | xargs touch)", &["VOLUME /data"])?;
+    let with_files =
+        |count| Image::busybox(&format!("mkdir data; (cd data; seq {count} | xargs touch)"), &["VOLUME /data"]);
+    let image = with_files("40000")?;
     let others = || docker(&["volume", "ls", "--quiet"]) + "\n" + &docker(&["network", "ls", "--format={{.Name}}"]);
     let (before, (label, containers)) = (others(), labelled());
     // The example of OTP's manual makes a network for itself.
     let is_new = |name: &&str| !before.contains(name) && !name.starts_with("peer-net");
     let list = || containers() + &others().lines().filter(is_new).collect::<String>();
+    // The volume appears when the creation begins.
+    let origin = Origin::spawn(&image.name(), &[&label], |command| command)?;
+    eventually(DEADLINE, async || docker(&["volume", "ls", "--quiet"]).lines().any(|name| is_new(&name))).await?;
+    origin.kill();
+    kills::becomes_empty(list).await?;
+    let image = with_files("${HOSTS_FILES:-100}")?;
     kills::nothing_remains(&image.name(), &[&label], |command| command, list).await
 }
 

@@ -30,7 +30,8 @@ clean_up() {
             test "$doubts" -gt 0 || return 0
             doubts=$((doubts - 1))
         else
-            case $error in *"already in progress"*) ;; *) failures=$((failures + 1)) ;; esac
+            # Docker lists a container that it still creates, but cannot remove it yet.
+            case $error in *"such container"* | *"already in progress"*) ;; *) failures=$((failures + 1)) ;; esac
         fi
         sleep 0.25
     done
