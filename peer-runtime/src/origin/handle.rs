@@ -15,6 +15,7 @@ use crate::mutex::Mutex;
 use crate::options::StartOptions;
 use crate::owner::Owner;
 use crate::process::SpawnRequest;
+use crate::state::PeerState;
 
 /// An owner that keeps its peers, so that it can end them.
 pub(crate) trait Adopter: Owner {
@@ -104,6 +105,8 @@ impl Handle {
     }
 
     pub(super) fn replace(&self, shared: Arc<PeerShared>) {
+        let old = self.current();
+        shared.history.inherit(&old.history, matches!(old.state(), PeerState::Down(reason) if old.is_crash(&reason)));
         *self.current.lock() = shared;
     }
 

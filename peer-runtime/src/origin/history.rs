@@ -36,6 +36,8 @@ pub(super) enum ActivityKind {
     Barrier,
     /// The end of the peer; the name is the reason.
     End,
+    /// The end of an earlier process of the peer, which crashed.
+    Crash,
 }
 
 impl History {
@@ -51,7 +53,19 @@ impl History {
         if all.len() == KEPT {
             all.pop_front();
         }
-        all.push_back(Activity { kind, name, since, took: since.elapsed() });
+        // The origin may learn of an end only after the test has failed.
+        let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
+        all.push_back(Activity { kind, name, since, took });
+    }
+
+    /// Adds what the process before a restart did.
+    pub(super) fn inherit(&self, old: &Self, has_crashed: bool) {
+        let mut old = old.all();
+        if let Some(end) = old.iter_mut().rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End)) {
+            end.kind = ActivityKind::Crash;
+        }
+        let mut all = self.newest.lock();
+        old.into_iter().rev().take(KEPT - all.len()).for_each(|activity| all.push_front(activity));
     }
 
     pub(super) fn all(&self) -> Vec<Activity> {
@@ -67,6 +81,7 @@ impl fmt::Display for Activity {
             ActivityKind::Call => write!(f, "call `{name}`"),
             ActivityKind::Cast => write!(f, "cast `{name}`"),
             ActivityKind::Barrier => write!(f, "barrier `{name}`"),
+            ActivityKind::Crash => write!(f, "crashed: {name}"),
             ActivityKind::End => write!(f, "down: {name}"),
         }
     }

@@ -38,11 +38,15 @@ impl<'a> Timeline<'a> {
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();
         for (peer, (node, _)) in last.peers.own.iter().chain(&last.peers.of_groups).zip(result.details.nodes.all()) {
-            for activity in peer.activities(since) {
+            let activities = peer.activities(since);
+            let last_end = activities.iter().rposition(|activity| activity.to_string().starts_with("down"));
+            for (number, activity) in activities.into_iter().enumerate() {
                 let text = activity.to_string();
-                let kind = ["boot", "call", "cast", "barrier", "down"].into_iter().find(|kind| text.starts_with(kind));
+                let kind = ["boot", "call", "cast", "barrier", "crash", "down"]
+                    .into_iter()
+                    .find(|kind| text.starts_with(kind));
                 let (kind, text) = match (kind, &node.crash) {
-                    (Some("down"), Some(why)) => ("crash", format!("down: {why}")),
+                    (_, Some(why)) if last_end == Some(number) => ("crash", format!("crashed: {why}")),
                     (kind, _) => (kind.unwrap_or("note"), text),
                 };
                 let took = matches!(kind, "boot" | "call" | "barrier").then_some(activity.took);
