@@ -45,7 +45,7 @@ impl Peers {
         let is_failure = |fault: &&Fault| !fault.is_skip();
         let Some(fault) = fault.filter(is_failure) else { return Self::of(scope) };
         let deadline = Deadline::after(QUESTIONS);
-        let peers = Self::looked_at(scope, fault.is_timeout(), deadline);
+        let peers = Self::sampled(scope, fault.is_timeout(), deadline);
         let left = deadline.left();
         peers.stacks.inspect(matches!(fault, Fault::Interrupted));
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
@@ -59,6 +59,12 @@ impl Peers {
 
     /// Like [`of`](Self::of), with the stacks and, if wanted, the places of async functions.
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
+        let peers = Self::sampled(scope, with_awaits, deadline);
+        peers.stacks.inspect(false);
+        peers
+    }
+
+    fn sampled(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::of(scope);
         if !cfg!(feature = "stacks") {
             return peers;

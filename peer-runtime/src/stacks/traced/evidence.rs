@@ -80,6 +80,9 @@ fn of_actor(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> Vec<(u32, &
         Progress::Spins if actor.is_in_runtime || !actor.is_thread => return vec![(12, "spins")],
         Progress::Spins => return vec![(5, "spins")],
         Progress::None if actor.is_notable() => {}
+        Progress::Moves if actor.is_handler || actor.neglects_client => {
+            return vec![(2, "is still working on a request")];
+        }
         _ => return evidence,
     }
     let serves = actor.is_handler || actor.neglects_client;
@@ -137,7 +140,7 @@ fn weigh(
         evidence.push((1, "waits where no other node does"));
     }
     if alike == 0 && node.ignores_client && is_unexplained && actor.is_thread && !actor.is_in_runtime {
-        evidence.push((2, "waits while a client gets no answer"));
+        evidence.push((3, "waits while a client gets no answer"));
     }
     let score: u32 = evidence.iter().map(|(weight, _)| weight).sum();
     let is_usual = alike > 0 && alike == siblings.len() && !actor.is_handler && !actor.neglects_client;

@@ -36,6 +36,7 @@ struct Watched {
     task: Task,
     first: TaskSample,
     has_moved: bool,
+    has_ended: bool,
     /// In how many rounds it was running, and in how many it was running or scheduled.
     running: u32,
     runnable: u32,
@@ -86,7 +87,7 @@ impl Inspection {
         self.notes.insert(note.to_owned());
     }
 
-    /// Returns the tasks that run the user's code.
+    /// Returns the tasks that wait in the user's code, or are running.
     fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
         // The tasks that the search finds in its share are still read.
         let (search, deadline, mut all) = (Deadline::after(budget * 3 / 4), Deadline::after(budget), Vec::new());
@@ -102,8 +103,14 @@ impl Inspection {
         }
         all.extend(tasks.find(search, &mut self.notes));
         let is_cut = search.left().is_zero();
-        let watched =
-            |task: &Task| Watched { task: *task, first: tasks.read(*task), has_moved: false, running: 0, runnable: 0 };
+        let watched = |task: &Task| Watched {
+            task: *task,
+            first: tasks.read(*task),
+            has_moved: false,
+            has_ended: false,
+            running: 0,
+            runnable: 0,
+        };
         let mut read: Vec<_> =
             all.chunks(64).take_while(|_| !deadline.left().is_zero()).flatten().map(watched).collect();
         let count = read.len();
@@ -113,7 +120,7 @@ impl Inspection {
                 timeouts::display(budget)
             ));
         }
-        read.retain(|it| !it.first.branches.is_empty());
+        read.retain(|it| it.first.is_running || !it.first.branches.is_empty());
         self.others[1] = count - read.len();
         read
     }
@@ -139,12 +146,21 @@ impl Inspection {
         if is_busy || !ignored.is_empty() || all.any(Actor::is_notable) {
             let before: Vec<_> = users.iter().map(|thread| counters(thread)).collect();
             read_again(tasks, &mut watched);
+            let polled: Vec<u64> = watched.iter().filter(|it| it.running == ROUNDS).map(|it| it.task.address).collect();
+            watched.retain(|it| !it.has_ended);
             for ((thread, actor), before) in users.iter().zip(&mut self.actors).zip(before) {
                 actor.progress = match before.zip(counters(thread)) {
                     Some((before, after)) => before.until(after),
                     None if thread.tid.is_none() => Progress::None,
                     None => Progress::Moves,
                 };
+                // A loop that sleeps or prints moves, but its task never yields.
+                if actor.progress == Progress::Moves
+                    && actor.is_in_runtime
+                    && polled.iter().any(|task| thread.words.contains(task))
+                {
+                    actor.progress = Progress::None;
+                }
                 // In `block_on`, the tasks say what spins.
                 if actor.progress == Progress::Spins && actor.is_in_block_on() {
                     actor.progress = Progress::Moves;
@@ -170,7 +186,8 @@ impl Inspection {
     fn add_cancelled(&mut self, earlier: &Tasks<'_>, budget: Duration) {
         let read = Self::default().read(earlier, &[], budget / 4).into_iter().filter(|it| !it.first.is_running);
         let mut before: Vec<Actor> = read.flat_map(|it| it.first.branches).collect();
-        let handlers = |actors: &[Actor]| actors.iter().filter(|actor| actor.is_handler).count();
+        let handlers =
+            |actors: &[Actor]| actors.iter().filter(|it| it.is_handler && it.progress != Progress::Moves).count();
         if handlers(&before) <= handlers(&self.actors) {
             return;
         }
@@ -213,7 +230,7 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
     let mut groups: BTreeMap<_, Vec<&mut Watched>> = BTreeMap::new();
     for watched in all {
         let TaskSample { is_running, is_scheduled, branches } = &watched.first;
-        let key = (branches[0].frames.as_ptr(), branches[0].is_notable(), *is_running || *is_scheduled);
+        let key = (branches.first().map(|it| (it.frames.as_ptr(), it.is_notable())), *is_running || *is_scheduled);
         groups.entry(key).or_default().push(watched);
     }
     let is_same =
@@ -224,6 +241,7 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
         for watched in groups.values_mut().flat_map(|group| group.iter_mut().take(ALIKE)) {
             let (first, now) = (&watched.first.branches, tasks.read(watched.task));
             watched.has_moved |= first.len() != now.branches.len() || !first.iter().zip(&now.branches).all(is_same);
+            watched.has_ended |= now.branches.is_empty();
             watched.running += u32::from(now.is_running);
             watched.runnable += u32::from(now.is_running || now.is_scheduled);
         }

@@ -23,6 +23,10 @@ const PARKED: [&str; 5] = [
     "peer_runtime::node::halt",
 ];
 
+/// The crates on the stacks of such threads.
+const LIBRARIES: [&str; 8] =
+    ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::", "peer_runtime::"];
+
 /// Returns the threads of a process.
 pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     let (mut unwinder, mut cache) = (UnwinderNative::new(), CacheNative::<_>::new());
@@ -80,7 +84,11 @@ fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
     // An optimizer may inline the user's code into these.
     let runs = ["tokio::runtime::task::", "peer_runtime::node::call", "core::ops::function"];
-    calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, &PARKED))
+    let is_library = |call: &Call| {
+        !call.function.contains("::")
+            || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
+    };
+    calls.iter().all(is_library) && calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, &PARKED))
 }
 
 /// The addresses of the code that runs, innermost first, each with its stack pointer and its frame pointer.

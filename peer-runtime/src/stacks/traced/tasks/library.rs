@@ -17,7 +17,8 @@ pub(super) const NOTIFIED: u64 = 4;
 
 /// Tokio's locks and bounded channels are built on this type.
 const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
-const ONESHOT: &str = "tokio::sync::oneshot::Inner";
+/// Both ends of a `oneshot` channel point to this.
+const ONESHOT: &str = "alloc::sync::ArcInner";
 const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
 const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
 
