@@ -6,6 +6,7 @@ mod address;
 mod backtraces;
 mod barrier;
 mod boot;
+mod boot_error;
 mod call;
 mod connection;
 mod control;
@@ -32,6 +33,7 @@ mod readiness;
 mod release;
 mod send;
 mod shared;
+mod status;
 
 pub(crate) use backtraces::attach;
 pub use boot::Start;

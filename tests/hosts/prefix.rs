@@ -19,3 +19,17 @@ async fn an_argument_of_a_test_names_the_host(nodes: Nodes) {
 async fn all_works_behind_a_prefix() -> peer::Result {
     same::works(here()?).await
 }
+
+#[remote]
+fn abort() {
+    std::process::abort()
+}
+const ABORT_LINE: u32 = line!() - 2;
+
+#[peer_test]
+async fn a_crash_on_a_host_has_its_line() -> peer::Result {
+    let node = ct_peer!({ on: here()? }).await?;
+    let error = node.call(abort, ()).timeout(Duration::from_secs(30)).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("(SIGABRT) at tests/hosts/prefix.rs:{ABORT_LINE}:")), "{error}");
+    Ok(())
+}

@@ -212,6 +212,9 @@ impl fmt::Display for BootFailure {
                 write!(f, "{what} ended {when}: {}", reason.explained(explanation.as_deref()))?;
             }
         }
+        if let (Reason::BootTimeout, Some(place)) = (reason, explanation) {
+            write!(f, "\n{place}")?;
+        }
         write!(f, "\ncommand line: {command_line}")?;
         outdated.iter().try_for_each(|outdated| write!(f, "\n{outdated}"))
     }

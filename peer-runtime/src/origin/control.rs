@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::backtraces;
+use super::boot_error::boot_error;
 use super::connection::{ConnectionContext, ConnectionEvent};
-use super::describe::{command_line, describe};
+use super::describe::describe;
 #[cfg(feature = "erlang")]
 use super::erlang;
 use super::executable::is_no_node;
@@ -19,10 +20,8 @@ use super::leaks;
 use super::post_mortem;
 use super::readiness::Readiness;
 use super::shared::{End, How, PeerShared};
-use crate::cargo;
-use crate::error::{BootFailure, BootPhase, Error};
+use crate::error::Error;
 use crate::io_thread;
-use crate::launch;
 use crate::link::tcp::Listener;
 use crate::name::Reservation;
 use crate::options::{BootNotify, Exec, PeerDown, Shutdown, Signal};
@@ -267,7 +266,10 @@ impl Control {
             }
             Cause::Silent => Reason::Silent,
             Cause::NoNode => Reason::NoNode,
-            Cause::BootTimeout => Reason::BootTimeout,
+            Cause::BootTimeout => {
+                post_mortem::find_hang(&self.shared).await;
+                Reason::BootTimeout
+            }
             Cause::Killed => {
                 let reason = self.kill().await.unwrap_or_else(|| self.unknown_end());
                 return Ended { reason, done: None, orderly: false, failed_stop: None };
@@ -428,7 +430,7 @@ impl Control {
         }
         shared.close(reason);
         if let Some(waiter) = self.waiter.take() {
-            let error = self.boot_error(reason, waiter.timeout());
+            let error = boot_error(shared, self.readiness.as_deref(), reason, waiter.timeout());
             waiter.send(&shared.name, Err(error));
         }
         shared.gone.send_replace(true);
@@ -436,31 +438,6 @@ impl Control {
             // Fails if the `stop` was dropped.
             let _ = done.send(());
         }
-    }
-
-    fn boot_error(&self, reason: &Reason, timeout: Duration) -> Error {
-        let shared = &self.shared;
-        let has_exec = shared.options.exec.is_some() && !shared.options.is_erlang();
-        let phase = match self.readiness.as_ref().filter(|_| !shared.is_node() || shared.hello.get().is_some()) {
-            Some(readiness) => readiness.phase(),
-            #[cfg(feature = "erlang")]
-            None if shared.options.is_erlang()
-                && shared.options.connection == crate::options::Connection::Distribution
-                && shared.tail().is_empty() =>
-            {
-                BootPhase::Joining
-            }
-            None if shared.hello.get().is_some() => BootPhase::Entered { has_exec },
-            None if has_exec && shared.tail().contains(launch::FLAG) => BootPhase::Refused,
-            None => BootPhase::Hello { has_exec },
-        };
-        #[cfg(feature = "erlang")]
-        let phase = shared.erlang.fault.get().map_or(phase, |fault| BootPhase::Erlang(fault.clone()));
-        let (reason, by_kill, command_line) = (reason.clone(), shared.faults.killed_for(reason), command_line(shared));
-        let explanation = shared.explanation(&reason);
-        let outdated = cargo::outdated(&shared.command_line);
-        let failure = BootFailure::Down { phase, reason, explanation, by_kill, timeout, command_line, outdated };
-        Error::boot_failed(failure).on(shared.node()).output(shared.tail())
     }
 
     fn step(&self, what: &str) {

@@ -2,7 +2,10 @@
 
 use super::faults::KILLED;
 use super::shared::PeerShared;
+use crate::io_thread;
 use crate::reason::Reason;
+use crate::stacks;
+use crate::timeouts::{Deadline, NAMES};
 
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
 const CLOSED: &str =
@@ -28,5 +31,18 @@ pub(super) async fn examine(shared: &PeerShared, reason: &Reason, is_watched: bo
         }
         (_, Reason::Killed(libc::SIGSEGV), None) if is_rust_node && is_watched => site.set_explanation(UNHANDLED),
         _ => {}
+    }
+}
+
+/// Records where a server is whose boot has timed out. Call it before the server is killed.
+pub(super) async fn find_hang(shared: &PeerShared) {
+    // Other processes have no source lines of the user, or cannot be sampled.
+    if !shared.process.is_traced() {
+        return;
+    }
+    let pid = shared.process.pid;
+    let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
+    if let Some(Ok(Some(place))) = io_thread::within(Deadline::after(NAMES), place).await {
+        shared.crash_site.set_explanation(&format!("its main thread was {place}"));
     }
 }

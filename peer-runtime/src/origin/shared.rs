@@ -13,6 +13,7 @@ use super::faults::Faults;
 use super::history::{ActivityKind, History};
 use super::output::{LineReader, Output, Source};
 use super::pending_calls::{CallAnswer, PendingCalls};
+use super::status::Status;
 use crate::error::{Error, ErrorKind};
 use crate::host::Stay;
 use crate::io_thread;
@@ -90,30 +91,6 @@ pub(crate) struct PeerShared {
     #[cfg(feature = "erlang")]
     pub(super) erlang: super::erlang::ErlangNode,
     ends: mpsc::UnboundedSender<End>,
-}
-
-#[derive(Debug)]
-struct Status {
-    state: PeerState,
-    /// It is a node with the option `ready`, and has neither reported its start nor become ready.
-    awaits_both: bool,
-    /// It is being stopped.
-    ending: bool,
-    /// Whether it is down, and `PeerDown::Continue` lets `stop` succeed once.
-    kept: bool,
-}
-
-impl Status {
-    /// Why there is no process to end, if so. The reason is set if the peer is down.
-    fn no_process(&self) -> Option<(Option<Reason>, String)> {
-        match &self.state {
-            PeerState::Down(reason) => Some((Some(reason.clone()), format!("the node is already down: {reason}"))),
-            _ if self.ending => {
-                Some((None, "the node is already stopping; `gone()` waits until it is down".to_owned()))
-            }
-            _ => None,
-        }
-    }
 }
 
 pub(super) struct Parts {
