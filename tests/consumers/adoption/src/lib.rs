@@ -1,0 +1,56 @@
+//! What servers do to their own process. A comment marks each line that a report must name.
+
+use std::os::fd::IntoRawFd;
+
+/// Performs the steps, which spaces separate.
+pub fn perform(steps: &str) {
+    for step in steps.split_whitespace() {
+        // SAFETY: none. These steps break the process on purpose.
+        unsafe {
+            match step {
+                "redirect" => {
+                    let log = std::fs::File::create("server.log").unwrap().into_raw_fd();
+                    (0..3).for_each(|fd| _ = libc::dup2(log, fd));
+                }
+                "close" => (0..3).for_each(|fd| _ = libc::close(fd)),
+                "close-all" => (0..1024).for_each(|fd| _ = libc::close(fd)),
+                "default-handler" => _ = libc::signal(libc::SIGSEGV, libc::SIG_DFL),
+                "raising-handler" => handle(raise_again),
+                "exiting-handler" => handle(exit_at_once),
+                "hanging-handler" => handle(hang),
+                "segv" => (8 as *mut u8).write_volatile(1), // segv
+                "abort" => std::process::abort(),           // abort
+                "exit" => std::process::exit(3),            // exit
+                "overflow" => _ = std::thread::spawn(|| recurse(0)).join(),
+                "read-input" => _ = std::io::read_to_string(std::io::stdin()),
+                "hang" => std::thread::park(), // hang
+                _ => panic!("unknown step {step}"),
+            }
+        }
+    }
+}
+
+#[rustfmt::skip]
+fn recurse(depth: u64) -> u64 { if depth == u64::MAX { 0 } else { recurse(depth + 1) + 1 } } // overflow
+
+unsafe fn handle(handler: unsafe extern "C" fn(i32)) {
+    unsafe { libc::signal(libc::SIGSEGV, handler as usize) };
+}
+
+unsafe extern "C" fn raise_again(signal: i32) {
+    unsafe {
+        libc::signal(signal, libc::SIG_DFL);
+        libc::raise(signal);
+    }
+}
+
+unsafe extern "C" fn exit_at_once(_: i32) {
+    unsafe { libc::_exit(70) }
+}
+
+unsafe extern "C" fn hang(_: i32) {
+    unsafe { libc::mkdir(c"handling".as_ptr(), 0o700) };
+    loop {
+        unsafe { libc::pause() };
+    }
+}

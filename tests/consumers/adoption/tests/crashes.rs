@@ -1,0 +1,184 @@
+//! A crash fails its test, with its reason and its line, whatever the server has done to its process.
+//!
+//! Each test runs an ignored one under the harness that it runs under itself. `ROUNDS=20` repeats each case.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+
+use peer::Crashes;
+use peer::prelude::*;
+
+const SEGV: &str = "killed by signal 11 (SIGSEGV)";
+
+fn variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
+}
+
+/// Has the server perform `STEPS`, and returns as soon as a client can see their effect.
+async fn provoke(options: StartOptions) -> peer::Result {
+    let (port, server) = (free_port()?, env!("CARGO_BIN_EXE_adoption"));
+    let options = match &*variable("AS") {
+        "program" => options.program(server),
+        "tcp" => options.exec(server).connection(Connection::Tcp(0)),
+        _ => options.exec(server),
+    };
+    let server = ct_peer!(options.arg(port.to_string()).own_dir(true).ready(Ready::Line("listening"))).await?;
+    let mut client = TcpStream::connect(("127.0.0.1", port))?;
+    client.write_all(variable("STEPS").as_bytes())?;
+    client.shutdown(std::net::Shutdown::Write)?;
+    if variable("STEPS").contains("hanging-handler") {
+        let mark = priv_dir()?.join(server.name()).join("handling");
+        return Ok(eventually(Duration::from_secs(30), || async { mark.exists() }).await?);
+    }
+    client.read_to_end(&mut Vec::new())?;
+    if variable("STEPS").contains("close-all") {
+        // The client's connection is not the last one to close. A TCP control connection stays open until the crash.
+        let entries =
+            format!("/proc/{}/{}", server.os_pid().unwrap(), if variable("AS") == "tcp" { "task" } else { "fd" });
+        eventually(Duration::from_secs(30), || async { std::fs::read_dir(&entries).map_or(0, Iterator::count) == 0 })
+            .await?;
+    }
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by the other tests"]
+async fn driven_unnoticed() -> peer::Result {
+    provoke(StartOptions::new()).await
+}
+
+#[peer_test(crashes = "ignore")]
+#[ignore = "run by the other tests"]
+async fn driven_strict() -> peer::Result {
+    provoke(StartOptions::new().peer_down(PeerDown::Stop).crashes(Crashes::Fail)).await
+}
+
+#[peer_test]
+#[ignore = "run by the other tests"]
+async fn driven_lenient() -> peer::Result {
+    provoke(StartOptions::new().crashes(Crashes::Report)).await
+}
+
+#[peer_test]
+#[ignore = "run by the other tests"]
+async fn driven_boot() -> peer::Result {
+    provoke(StartOptions::new().wait_boot(WaitBoot::For(Duration::from_secs(2)))).await
+}
+
+#[remote]
+fn perform(steps: String) {
+    adoption::perform(&steps);
+}
+
+#[peer_test(nodes = 1, own_dirs)]
+#[ignore = "run by the other tests"]
+async fn driven_call(nodes: Nodes) -> peer::Result {
+    Ok(nodes[0].call(perform, (variable("STEPS"),)).timeout(Duration::from_secs(30)).await?)
+}
+
+#[track_caller]
+fn check(test: &str, variables: &[(&str, &str)], passes: bool, parts: &[&str]) {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--ignored", "--nocapture"]);
+    if variable("NEXTEST") == "1" {
+        command = Command::new("cargo");
+        command.args([
+            "nextest",
+            "run",
+            "--offline",
+            "--run-ignored=only",
+            "--no-capture",
+            "--test",
+            env!("CARGO_CRATE_NAME"),
+        ]);
+    }
+    command.arg(test).env("XDG_RUNTIME_DIR", priv_dir().unwrap()).env("PEER_DUMP_DIR", "").env("RUST_BACKTRACE", "0");
+    for _ in 0..variable("ROUNDS").parse().unwrap_or(1) {
+        let output = command.envs(variables.iter().copied()).output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let is_reported = text.lines().any(|line| parts.iter().all(|part| line.contains(part)));
+        assert!(output.status.success() == passes && is_reported, "{variables:?} should give {parts:?}:\n{text}");
+    }
+}
+
+/// The source location of a step.
+fn line(step: &str) -> String {
+    let at = include_str!("../src/lib.rs").lines().position(|line| line.ends_with(&format!("// {step}")));
+    format!("src/lib.rs:{}", at.unwrap() + 1)
+}
+
+#[peer_test(timetrap = "30m")]
+async fn changed_descriptors_hide_no_crash() {
+    for change in ["redirect", "close", "close-all"] {
+        for (end, reason) in [("segv", SEGV), ("exit", "exit status 3")] {
+            check("driven_unnoticed", &[("STEPS", &format!("{change} {end}"))], false, &[reason, &line(end)]);
+        }
+    }
+}
+
+#[peer_test(timetrap = "30m")]
+async fn the_verdict_needs_no_tracing() {
+    for (steps, kind) in
+        [("redirect segv", ""), ("close-all segv", ""), ("close-all segv", "tcp"), ("default-handler segv", "")]
+    {
+        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[SEGV]);
+    }
+    check("driven_call", &[("STEPS", "redirect segv")], false, &[SEGV, &line("segv")]);
+    check("driven_call", &[("STEPS", "close-all exit")], false, &["exit status 3"]);
+}
+
+#[peer_test(timetrap = "30m")]
+async fn a_server_that_closes_its_control_connection_is_named() {
+    for when in ["STEPS", "BEFORE_ENTER"] {
+        let steps = if when == "STEPS" { "close-all hang" } else { "close-all" };
+        check("driven_unnoticed", &[(when, steps)], false, &["closes descriptors"]);
+    }
+}
+
+#[peer_test(timetrap = "30m")]
+async fn own_handlers_hide_no_crash() {
+    for (handler, reason) in [("default", SEGV), ("raising", SEGV), ("exiting", "exit status 70"), ("hanging", SEGV)] {
+        check("driven_unnoticed", &[("STEPS", &format!("{handler}-handler segv"))], false, &[reason, &line("segv")]);
+    }
+    check("driven_unnoticed", &[("BEFORE_ENTER", "raising-handler"), ("STEPS", "segv")], false, &[SEGV, &line("segv")]);
+}
+
+#[peer_test(timetrap = "30m")]
+async fn programs_and_boots_have_a_line() {
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv")], false, &[SEGV, &line("segv")]);
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "overflow")], false, &["overflow", &line("overflow")]);
+    check("driven_call", &[("PEER_TRACE", "on"), ("STEPS", "overflow")], false, &["stack overflow", &line("overflow")]);
+    check("driven_call", &[("STEPS", "overflow")], false, &["stack overflow", "PEER_TRACE=1"]);
+    for kind in ["program", "exec"] {
+        check(
+            "driven_unnoticed",
+            &[("AS", kind), ("BEFORE_ENTER", "read-input abort")],
+            false,
+            &["SIGABRT", &line("abort")],
+        );
+    }
+    check("driven_boot", &[("BEFORE_ENTER", "hang")], false, &["its main thread was", &line("hang")]);
+}
+
+#[peer_test(timetrap = "30m")]
+async fn a_node_overrides_the_crash_policy_of_its_test() {
+    check("driven_strict", &[("STEPS", "exit")], false, &["exit status 3"]);
+    check("driven_lenient", &[("STEPS", "exit")], true, &["exit status 3"]);
+    check("driven_unnoticed", &[("STEPS", "redirect")], true, &["1 passed"]);
+}
+
+#[peer_test(nodes = 1, program = env!("CARGO_BIN_EXE_adoption"), ready = Ready::Line("listening"))]
+async fn a_traced_server_can_be_paused_and_signalled(nodes: Nodes) -> peer::Result {
+    let status = || std::fs::read_to_string(format!("/proc/{}/status", nodes[0].os_pid().unwrap())).unwrap();
+    assert!(!status().contains("TracerPid:\t0"), "{}", status());
+    for _ in 0..50 {
+        nodes[0].pause().await?;
+        eventually(Duration::from_secs(30), || async { status().contains("State:\tt") }).await?;
+        nodes[0].resume().await?;
+        eventually(Duration::from_secs(30), || async { status().contains("State:\tS") }).await?;
+    }
+    nodes[0].signal(Signal::Usr1)?;
+    assert_eq!(nodes[0].gone().await, Reason::Killed(10));
+    Ok(())
+}

@@ -1,0 +1,5 @@
+//! The same tests under our own harness.
+
+mod crashes;
+
+peer::main!();
