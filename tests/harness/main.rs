@@ -8,6 +8,8 @@ mod budget;
 mod bundles;
 #[path = "suites/cases/cases.rs"]
 mod cases;
+mod dumps;
+mod evidence;
 mod golden;
 mod groups;
 mod reports;

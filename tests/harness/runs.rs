@@ -88,6 +88,11 @@ impl Run {
         kill_process_group(Pid::from_child(&self.child), Signal::INT).unwrap();
     }
 
+    /// Sends SIGTERM to the whole run, as `timeout` does.
+    pub(crate) fn terminate(&self) {
+        kill_process_group(Pid::from_child(&self.child), Signal::TERM).unwrap();
+    }
+
     /// Asks the test executable below cargo where its nodes are.
     pub(crate) fn quit(&self) {
         let cargo = self.child.id();

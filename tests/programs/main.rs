@@ -6,10 +6,14 @@
 #[path = "../harness/budget.rs"]
 #[allow(dead_code, unused_imports, unused_macros, reason = "other targets use the rest of it")]
 mod budget;
+mod ci;
+#[path = "../harness/dumps.rs"]
+mod dumps;
 mod gdb;
 mod installed;
 mod memory;
 mod nextest;
+mod pages;
 mod postgres;
 mod redis;
 mod releases;

@@ -6,17 +6,18 @@ use std::process::Command;
 use peer::prelude::*;
 
 use crate::budget::{fill_the_budget, most_nodes_of};
+use crate::dumps::{BOTH, bundles, dumping, location, text};
 use crate::installed::installed_by;
 use crate::runs::{Run, interrupted, interrupted_twice, says_where_they_were, start};
 use crate::suite::{cargo, executable};
-use crate::support::{Folder, run, within};
+use crate::support::{Folder, run, says, within};
 
 fn needs_nextest() {
     installed_by("cargo-nextest", "cargo install --locked cargo-nextest");
 }
 
 /// Returns a command that runs these targets under nextest, with these arguments.
-fn nextest(arguments: &[&str], targets: &[&str]) -> Command {
+pub(crate) fn nextest(arguments: &[&str], targets: &[&str]) -> Command {
     needs_nextest();
     for target in targets {
         // `harness` is not one of the suites that `executable` builds.
@@ -100,7 +101,10 @@ async fn failures_without_a_panic_are_reported() {
         ("everywhere::fails_in_one_rank", ": failed: invalid digit found in string"),
         ("crashes::between_tests::takes_it_down", "::init_per_group` failed because a node went down: "),
     ];
-    let hanging = [("hanging::exits", "Error: test `hanging::exits` called std::process::exit")];
+    let hanging = [
+        ("hanging::exits", "Error: test `hanging::exits` called std::process::exit"),
+        ("evidence::asserts_after_a_crash", "SIGABRT"),
+    ];
     let of: [(&str, &[(&str, &str)]); 5] = [
         ("harness", &both),
         ("suite_main", &both),
@@ -203,4 +207,18 @@ async fn under_nextest_a_skip_shows_its_reason_and_fails_on_request() {
     let line = "[peer] `cases::skips_itself` skipped: there is no tun device here\n";
     assert_eq!(ran.stderr.matches(line).count(), 2, "{}", ran.text());
     run(nextest.env("PEER_FAIL_ON_SKIP", "1")).says(&["0 passed, 2 failed", "forbids this skip: there is no tun"]);
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_test_that_nextest_terminates_leaves_its_report_and_its_bundle() {
+    let folder = Folder::new();
+    let config = folder.path("nextest.toml");
+    std::fs::write(&config, "[profile.default]\nslow-timeout = { period = \"5s\", terminate-after = 1 }").unwrap();
+    let arguments = ["--no-fail-fast", "-j2", "evidence::deadlocks", "--config-file", config.to_str().unwrap()];
+    let ran = run(&mut dumping(nextest(&arguments, &BOTH), &folder));
+    for (bundle, summary) in bundles::<2>(&folder) {
+        ran.says(&["2 timed out", bundle.to_str().unwrap()]);
+        says(&summary["first_cause"]["text"], &["a deadlock", &location("let _second")]);
+        says(text(bundle.join("stacks.txt")), &[&location("let _second")]);
+    }
 }

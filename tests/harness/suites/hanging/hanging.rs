@@ -7,7 +7,7 @@ use std::process::Command;
 use peer::prelude::*;
 
 /// Reports that a test has started, in one write, so that concurrent lines do not mix.
-fn begun(name: &str) {
+pub(crate) fn begun(name: &str) {
     let Some(path) = std::env::var_os("TRACE") else { return };
     let mut file = std::fs::File::options().append(true).open(path).unwrap();
     file.write_all(format!("{name}\n").as_bytes()).unwrap();

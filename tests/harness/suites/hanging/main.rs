@@ -2,6 +2,7 @@
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
 mod crashing;
+mod evidence;
 mod hanging;
 
 peer::main!();

@@ -1,4 +1,5 @@
 //! The tests of `hanging.rs` under the stock harness.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
+mod evidence;
 mod hanging;

@@ -1,0 +1,111 @@
+//! Each layout leaves its bundle in its target directory, and with the book's workflow in the one that this uploads.
+//!
+//! The layouts take turns with one build of the dependencies, so they are one test.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const WORKFLOW: &str = include_str!("../../../../docs/src/ci.md");
+const UPLOADED: &str = "target/peer-dumps";
+
+/// A copy of this workspace. Its directory `cache` stays between runs.
+struct Checkout(PathBuf);
+
+impl Checkout {
+    fn new() -> Self {
+        let checkout = Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join("layouts"));
+        fs::create_dir_all(checkout.0.join("cache")).unwrap();
+        checkout.prepare(
+            r#"find . -mindepth 1 -maxdepth 1 ! -name cache -exec rm -r {} +
+            cp -r "$SOURCE"/Cargo.* "$SOURCE/server" "$SOURCE/tests" .
+            sed -i "s|path = \"|&$SOURCE/server/|" server/Cargo.toml
+            mkdir .cargo"#,
+        );
+        checkout
+    }
+
+    fn shell(&self, script: &str) -> (bool, String) {
+        let mut shell = Command::new("timeout");
+        for (name, _) in std::env::vars() {
+            let outer = ["NEXTEST", "CARGO_TARGET_DIR", "CARGO_BUILD_", "PEER_", "GITHUB_"];
+            if outer.iter().any(|prefix| name.starts_with(prefix)) {
+                shell.env_remove(name);
+            }
+        }
+        shell.args(["20m", "sh", "-ec", &format!("exec 2>&1; {script}")]).env("SOURCE", env!("CARGO_MANIFEST_DIR"));
+        // These settings shorten the builds, and move no file.
+        shell.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "0");
+        let output = shell.current_dir(&self.0).output().unwrap();
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn prepare(&self, script: &str) -> String {
+        let (succeeded, output) = self.shell(script);
+        assert!(succeeded, "{script}\n{output}");
+        output
+    }
+
+    /// Runs the failing test without and with the workflow's variable. Returns the path that the server had.
+    fn check(&self, command: &str, target: &str) -> String {
+        let workflow = format!("export PEER_DUMP_DIR=\"$PWD/{UPLOADED}\";");
+        let mut log = String::new();
+        for (setting, expected) in [("", &*format!("{target}/peer-dumps")), (&workflow, UPLOADED)] {
+            let (_, output) = self.shell(&format!("{setting} {command}"));
+            let line = format!("its bundle: {}/", self.0.join(expected).display());
+            assert!(output.contains("the server has started") && output.contains(&line), "{command}: {line}\n{output}");
+            log = self.prepare(&format!("cat {expected}/*/*/fails/files/*/server.log; rm -r {expected}"));
+        }
+        log
+    }
+
+    fn check_runners(&self, variables: &str, flags: &str, target: &str) {
+        // Cargo does not notice that `CARGO_BIN_EXE_` has changed.
+        self.prepare("touch server/tests/cluster.rs");
+        let test = format!("--locked -p layout-server --test cluster {flags} -- --ignored");
+        for runner in ["test", "nextest run"] {
+            self.check(&format!("{variables} cargo {runner} {test}"), target);
+        }
+    }
+
+    /// The archive has the server, whether the build is still there or not.
+    fn check_archive(&self, flags: &str) {
+        self.prepare(&format!(
+            "cargo nextest archive -p layout-server --test cluster --target-dir cache {flags} --archive-file tests.tar.zst"
+        ));
+        let run = "cargo nextest run --archive-file tests.tar.zst --workspace-remap . -- --ignored";
+        assert!(self.check(run, "target").contains("/nextest-archive-"));
+        self.prepare("mv cache gone; rm -r target");
+        assert!(self.check(run, "target").contains("/nextest-archive-"));
+        self.prepare("mv gone cache");
+    }
+}
+
+#[test]
+fn every_layout_leaves_its_bundle_where_the_workflow_uploads() {
+    assert!(WORKFLOW.contains(&format!("PEER_DUMP_DIR: ${{{{ github.workspace }}}}/{UPLOADED}\n")));
+    assert!(WORKFLOW.contains(&format!("path: {UPLOADED}\n")));
+    let checkout = Checkout::new();
+
+    // A directory that existed before has no tag.
+    checkout.prepare("rm -rf cache/CACHEDIR.TAG cache/peer-dumps; mv cache target");
+    checkout.check_runners("", "", "target");
+    checkout.prepare("mv target cache");
+
+    checkout.check_runners("CARGO_TARGET_DIR=cache", "", "cache");
+    checkout.check_archive("");
+
+    checkout.prepare("echo 'build.target-dir = \"cache\"' > .cargo/config.toml");
+    checkout.check_runners("cd server;", "", "cache");
+
+    checkout.prepare("echo 'build.build-dir = \"cache\"' > .cargo/config.toml");
+    checkout.check_runners("", "", "target");
+    // No socket fits below this one.
+    let long = "long".repeat(20);
+    checkout.check_runners("", &format!("--target-dir {long}"), &long);
+    checkout.prepare("rm .cargo/config.toml");
+
+    let platform = "--target $(rustc --print host-tuple)";
+    checkout.check_runners("", &format!("--target-dir cache {platform}"), "cache");
+    checkout.check_archive(platform);
+}

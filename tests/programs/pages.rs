@@ -1,0 +1,73 @@
+//! Opens the page of a bundle and the index of a run in Chromium.
+
+use std::fs;
+use std::path::Path;
+
+use peer::prelude::*;
+use serde_json::{Value, json};
+
+use crate::dumps::{BOTH, bundles, dumping, remove_kept, text};
+use crate::installed::installed;
+use crate::nextest::nextest;
+use crate::support::{Folder, command, run, says};
+
+/// Loads a page, and returns what `function` of `pages.js` finds there.
+fn inspect(page: &Path, function: &str, is_dark: bool) -> Value {
+    let (probed, profile) = (page.with_file_name("probed.html"), Folder::new());
+    let script = format!("<script type=module>{}\nreport({function});</script>", include_str!("pages.js"));
+    fs::write(&probed, text(page) + &script).unwrap();
+    let mut chromium = command(installed("chromium", "chromium"));
+    chromium.args(["--headless", "--disable-gpu", "--dump-dom", "--window-size=1280,1000"]);
+    // The pages need no network.
+    chromium.args(["--disable-background-networking", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND"]);
+    chromium.args(rustix::process::geteuid().is_root().then_some("--no-sandbox"));
+    chromium.arg(format!("--blink-settings=preferredColorScheme={}", u8::from(!is_dark)));
+    let ran = run(chromium.arg(format!("--user-data-dir={}", profile.path("").display())).arg(probed)).passed();
+    let found = ran.stdout.rsplit("@@").nth(1).and_then(|found| serde_json::from_str::<Value>(found).ok());
+    let found = found.unwrap_or_else(|| panic!("{}", ran.text()));
+    assert!(found["dark"] == is_dark && found["injected"] == false && found["overflows"] == false, "{found:#}");
+    for link in found["links"].as_array().unwrap() {
+        assert!(Path::new(link.as_str().unwrap()).is_file(), "{link}");
+    }
+    found
+}
+
+#[peer_test(timetrap = "off")]
+async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
+    installed("chromium", "chromium");
+    let folder = Folder::new();
+    let tests = ["asserts_after_a_crash", "is_flaky", "needs_a_retry", "hanging::passes_too"];
+    // A test passes before the first failure.
+    let config = folder.path("nextest.toml");
+    fs::write(&config, "[[profile.default.overrides]]\nfilter = 'test(passes_too)'\npriority = 1").unwrap();
+    let arguments = ["--no-fail-fast", "--retries=1", "-j1", "--config-file", config.to_str().unwrap()];
+    run(dumping(nextest(&arguments, &BOTH[1..]), &folder).args(tests))
+        .says(&["1 failed", "`evidence::is_flaky` is flaky"]);
+    says(
+        text(folder.path("summary.md")),
+        &["**failed** on nextest attempt 1 of 2", "it passed on nextest attempt 2 of 2"],
+    );
+    let [(bundle, first), (_, second), _, _] = bundles(&folder);
+    for is_dark in [false, true] {
+        let page = inspect(&bundle.join("index.html"), "bundle", is_dark);
+        says(&page["cause"], &["SIGABRT", "</script><!--<img id=injected>"]);
+        says(&page["sources"], &["// the bug", "panic!("]);
+        says(&page["opened"], &["// the bug"]);
+        says(&page["links"], &["db%3A1 #a.log", "summary.json", "crash_dump.1."]);
+        says(&page["healthy"], &["running", "idle thread"]);
+        assert_eq!(page["red"], json!(["crash", "failure"]));
+        assert_eq!(page["marks"], json!(["crash", "down", "failure", "fault"]));
+        assert_eq!(page["blamed"], json!(["node 2"]));
+        assert_eq!(page["filtered"], json!(["[peer] paused by `pause`"]));
+        assert!(
+            page["zoomed"] == true && page["end"].as_f64().unwrap() + 0.001 >= first["failed_at"].as_f64().unwrap(),
+            "{page:#}"
+        );
+
+        let index = inspect(&bundle.join("../../index.html"), "index", is_dark);
+        assert_eq!(index["totals"], json!(["1 failed", "2 flaky", "0 skipped", "1 passed"]));
+        assert_eq!(index["links"].as_array().unwrap().len(), 4);
+        says(&index["facts"], &[" UTC · 4 tests"]);
+    }
+    [first, second].iter().for_each(remove_kept);
+}
