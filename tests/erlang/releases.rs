@@ -46,7 +46,7 @@ async fn shop(options: &str) -> peer::Result<Erlang> {
         ("rel/env.sh.eex", "export TEA=green CUP=small ELIXIR_ERL_OPTIONS='+A 3'\necho sourced\n"),
         (
             "rel/vm.args.eex",
-            "# it's a comment\n+P 2048 +S 2:2\n-sname fixed -setcookie fixed\n-shop motto '\"a #1 tea\"'\n",
+            "# it's a comment\n+P 2048 +S 2:2\n-sname fixed -setcookie fixed\n-shop motto '\"a #1 tea\"'\n-shop owner \\'Ann\\'\n",
         ),
     ];
     Ok(Erlang::new().release(build(installed("mix", "elixir"), &files).await?.join("_build/prod/rel/shop")))
@@ -62,7 +62,7 @@ async fn a_mix_release_boots_with_its_configuration_or_fails() -> peer::Result {
         let env: Term = node.eval("lists:sort(application:get_all_env(shop))").await?;
         assert_eq!(
             env.to_string(),
-            r#"[{motto,"a #1 tea"},{runtime,[<<"shop">>,<<"0.1.0">>,<<"green">>,<<"large">>]}]"#
+            r#"[{motto,"a #1 tea"},{owner,'Ann'},{runtime,[<<"shop">>,<<"0.1.0">>,<<"green">>,<<"large">>]}]"#
         );
         assert!(node.node().starts_with(node.name()));
         node.stop().await?;

@@ -54,9 +54,9 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
 
 /// The text of an argument file.
 pub(crate) fn write(flags: &[Flag]) -> String {
-    let escaped =
-        |char: char| (char.is_ascii_whitespace() || "\\\"'#".contains(char)).then_some('\\').into_iter().chain([char]);
-    let word = |word: &String| if word.is_empty() { "''".to_owned() } else { word.chars().flat_map(escaped).collect() };
+    // `erl` and a shell agree on what lies between single quotes, except for a backslash.
+    let quoted = |char: char| if matches!(char, '\'' | '\\') { format!("'\\{char}'") } else { char.to_string() };
+    let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
     let line =
         |flag: &Flag| [&flag.name].into_iter().chain(&flag.values).map(word).collect::<Vec<_>>().join(" ") + "\n";
     flags.iter().map(line).collect()

@@ -6,7 +6,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::messages::Payload;
-use crate::term::{Atom, Charlist, Term};
+use crate::dist::flags;
+use crate::term::{self, Atom, Charlist, Term};
+use crate::wire::otp::{Decoder, Framing, read_to_origin, too_large};
 
 /// A type like those of users, with what the payload of messages does not have.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -38,6 +40,8 @@ pub(super) enum Any {
 
 /// Checks the reader of terms. The input is what `term_to_binary` returns.
 pub fn terms(input: &[u8]) -> bool {
+    check_stream(input);
+    check_flags(input);
     let term = match Term::from_binary(input) {
         Ok(term) => term,
         Err(error) => {
@@ -49,10 +53,31 @@ pub fn terms(input: &[u8]) -> bool {
     let again = Term::from_binary(&bytes).expect("what was read can be written");
     assert_eq!(again.to_binary(), bytes, "{term}");
     assert_eq!(Term::new(&term).expect("a term is a value").to_binary(), bytes, "{term}");
+    if let Err(fault) = term::append(&term, &mut Vec::new()) {
+        assert!(fault.ends_with("twice"), "{fault}");
+    }
     check::<Payload>(&term);
     check::<Value>(&term);
     check::<Vec<Value>>(&term);
     true
+}
+
+/// The input as the control connection of an Erlang node: the decoder comes to an end.
+fn check_stream(input: &[u8]) {
+    for framing in [Framing::Length, Framing::Characters] {
+        let mut decoder = Decoder::new(framing, read_to_origin).substituting(too_large);
+        let (mut rest, mut items) = (input, 0);
+        while let Ok((used, Some(_))) = decoder.next(rest, 4096) {
+            (rest, items) = (&rest[used..], items + 1);
+            assert!(items <= input.len());
+        }
+    }
+}
+
+/// The input as `vm.args`.
+fn check_flags(input: &[u8]) {
+    let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else { return };
+    assert_eq!(flags::parse(&flags::write(&read), "its copy"), Ok(read));
 }
 
 /// Compares bytes, since NaN does not equal itself.
