@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 mod de;
 mod display;
 mod error;
+mod items;
 mod mapping;
 pub(crate) mod printed;
 pub(crate) mod reader;

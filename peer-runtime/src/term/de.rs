@@ -11,6 +11,7 @@ use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAcc
 
 use super::display::shown;
 use super::error::InvalidTerm;
+use super::items::Items;
 use super::mapping::{ATOM, TERM, is_name, is_none, snake};
 use super::reader::{Reader, Token, magnitude, signed};
 use super::writer::{BYTES, TRUE};
@@ -67,13 +68,7 @@ impl<'de> Deserializer<'de> {
     /// The items of a list, or, with their number, of a tuple.
     fn items<V: Visitor<'de>>(&mut self, token: Token<'de>, length: Option<usize>, visitor: V) -> Result<V::Value> {
         let is_list = matches!(token, Token::List(_));
-        let items = match token {
-            Token::Tuple(items) if length.is_some() => Items::Terms(items),
-            Token::List(items) => Items::Terms(items),
-            Token::Nil => Items::Terms(0),
-            Token::Text(bytes) | Token::Binary(bytes) => Items::Bytes(bytes),
-            _ => return self.wrong("a list"),
-        };
+        let Some(items) = Items::of(&token, length.is_some()) else { return self.wrong("a list") };
         if let Some(length) = length.filter(|length| *length != items.left()) {
             return self.wrong(&format!("{length} items"));
         }
@@ -333,21 +328,6 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.reader.skip()?;
         visitor.visit_unit()
-    }
-}
-
-/// The items that are left.
-enum Items<'de> {
-    Terms(usize),
-    Bytes(&'de [u8]),
-}
-
-impl Items<'_> {
-    fn left(&self) -> usize {
-        match self {
-            Self::Terms(left) => *left,
-            Self::Bytes(bytes) => bytes.len(),
-        }
     }
 }
 
