@@ -38,7 +38,7 @@ impl Lock {
 }
 
 #[cfg(test)]
-impl AsFd for Lock {
+impl std::os::fd::AsFd for Lock {
     fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
         self.0.as_fd()
     }
