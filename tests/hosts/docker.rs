@@ -155,6 +155,11 @@ mod in_docker {
     }
 
     #[peer_test]
+    async fn a_crash_has_its_line(image: &Image) -> peer::Result {
+        crate::prefix::a_crash_has_its_line(image.host()).await
+    }
+
+    #[peer_test]
     async fn a_server_runs(image: &Image) -> peer::Result {
         same::runs_a_server(image.host()).await
     }

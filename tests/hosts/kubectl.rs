@@ -117,9 +117,14 @@ mod in_kubernetes {
     #[peer_test(weight = 4, timetrap = "2m")]
     async fn a_start_waits_while_the_registry_is_busy(cluster: &Cluster) -> peer::Result {
         // The registry of the cluster refuses each request.
-        let template = cluster.template("", "image: 'localhost:5000/busy'")?;
-        let says = [INFRASTRUCTURE, "within 5s", "Too Many Requests", "pull it before the tests"];
-        fails(&template, &[], &says, |command| cluster.configure(command).env("PEER_HOST_TIMEOUT", "5s"));
+        let template = cluster.template("labels: {case: busy}", "image: 'localhost:5000/busy:1'")?;
+        let origin = kills::Origin::spawn(&template, &[], |command| cluster.configure(command))?;
+        let waiting = || cluster.kubectl(&["get", "pods", "--selector=case=busy", "--output=jsonpath={..waiting}"]);
+        for state in ["Too Many Requests", "ImagePullBackOff"] {
+            peer::eventually(DEADLINE, async || waiting().contains(state)).await?;
+        }
+        cluster.kubectl(&["set", "image", "pods", "--selector=case=busy", "db=localhost/busybox:1"]);
+        origin.started().kill();
         Ok(())
     }
 

@@ -28,7 +28,11 @@ const ABORT_LINE: u32 = line!() - 2;
 
 #[peer_test]
 async fn a_crash_on_a_host_has_its_line() -> peer::Result {
-    let node = ct_peer!({ on: here()? }).await?;
+    a_crash_has_its_line(here()?).await
+}
+
+pub(crate) async fn a_crash_has_its_line(host: Host) -> peer::Result {
+    let node = ct_peer!({ on: host }).await?;
     let error = node.call(abort, ()).timeout(Duration::from_secs(30)).await.unwrap_err().to_string();
     assert!(error.contains(&format!("(SIGABRT) at tests/hosts/prefix.rs:{ABORT_LINE}:")), "{error}");
     Ok(())

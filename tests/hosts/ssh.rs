@@ -94,6 +94,11 @@ mod behind_ssh {
     }
 
     #[peer_test]
+    async fn a_crash_has_its_line(sshd: &Sshd) -> peer::Result {
+        crate::prefix::a_crash_has_its_line(sshd.host("hu")).await
+    }
+
+    #[peer_test]
     async fn a_server_runs(sshd: &Sshd) -> peer::Result {
         same::runs_a_server(sshd.host("hu")).await
     }
