@@ -208,6 +208,8 @@ pub fn peer_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// # fn main() {}
 /// ```
 ///
+/// An `async fn` of the module that is named like the attribute of a hook, such as `init_per_group`, needs no attribute.
+///
 /// | argument | meaning |
 /// |---|---|
 /// | `parallel` | runs its tests side by side, as far as there are slots for their nodes: the default |
