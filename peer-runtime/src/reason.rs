@@ -43,6 +43,11 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// Whether the processor trapped. No request to stop, and no end of another node, excuses that.
+    pub(crate) fn is_trap(&self) -> bool {
+        matches!(self, Self::Killed(libc::SIGSEGV | libc::SIGBUS | libc::SIGILL | libc::SIGFPE))
+    }
+
     /// The reason and its explanation, which may be a place such as `at src/kv.rs:7:5`.
     pub(crate) fn explained(&self, explanation: Option<&str>) -> String {
         match explanation {

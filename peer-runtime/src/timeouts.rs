@@ -90,8 +90,8 @@ pub(crate) const BETWEEN_CALLS: Duration = Duration::from_micros(20);
 pub(crate) const MEMORY_SEEN: Duration = Duration::from_secs(1);
 /// In a node that crashes: until it announces that again.
 pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
-/// From the end of a crashed node until its frames have names.
-pub(crate) const NAMES: Duration = Duration::from_secs(5);
+/// From the end of a crashed node until its frames have names. Less than [`GONE`], which includes it on another host.
+pub(crate) const NAMES: Duration = Duration::from_secs(8);
 /// How long the origin may read the tasks of all nodes of a failed test.
 #[cfg(feature = "stacks")]
 pub(crate) const TASKS: Duration = Duration::from_secs(10);

@@ -14,14 +14,14 @@ static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 
 struct Tracer {
     pid: u32,
-    observe: Box<dyn Fn(&Stop) + Send + Sync>,
+    observe: Box<dyn Fn(&Stop) -> bool + Send + Sync>,
     /// The tracing thread and its id; `None` during a suspension.
     thread: Mutex<Option<(JoinHandle<()>, u32)>>,
     must_leave: AtomicBool,
 }
 
-/// Calls `observe` whenever a thread of the process stops. Returns false if the kernel refuses to trace it.
-pub(crate) fn trace(pid: u32, observe: impl Fn(&Stop) + Send + Sync + 'static) -> bool {
+/// Calls `observe` whenever a thread of the process stops, until it returns false. Returns false if the kernel refuses to trace it.
+pub(crate) fn trace(pid: u32, observe: impl Fn(&Stop) -> bool + Send + Sync + 'static) -> bool {
     let (thread, must_leave) = Default::default();
     let tracer = Arc::new(Tracer { pid, observe: Box::new(observe), thread, must_leave });
     let is_attached = tracer.attach();
@@ -41,7 +41,12 @@ pub(crate) fn suspend(pid: u32) -> Option<Suspension> {
     tracer.must_leave.store(true, Ordering::Release);
     // The kernel detaches later than `join` returns, and no event reports that.
     let deadline = Deadline::after(READ);
-    while fs::exists(format!("/proc/self/task/{tid}")).unwrap_or(false) && !deadline.left().is_zero() {
+    while fs::exists(format!("/proc/self/task/{tid}")).unwrap_or(false) {
+        if deadline.left().is_zero() {
+            tracer.must_leave.store(false, Ordering::Release);
+            *tracer.thread.lock() = Some((thread, tid));
+            return None;
+        }
         sys::interrupt(&thread);
         thread::park_timeout(OBEY);
     }
@@ -51,6 +56,7 @@ pub(crate) fn suspend(pid: u32) -> Option<Suspension> {
 impl Drop for Suspension {
     fn drop(&mut self) {
         self.0.must_leave.store(false, Ordering::Release);
+        // Fails if the process has ended, or a debugger has taken it.
         self.0.attach();
     }
 }
@@ -81,9 +87,9 @@ impl Tracer {
     fn follow(&self) {
         while !self.must_leave.load(Ordering::Acquire) {
             match sys::next_stop() {
-                Ok(Some(stop)) => (self.observe)(&stop),
+                Ok(Some(stop)) if !(self.observe)(&stop) => return,
                 Err(error) if error.kind() != io::ErrorKind::Interrupted => return,
-                Ok(None) | Err(_) => {}
+                Ok(_) | Err(_) => {}
             }
         }
     }

@@ -92,6 +92,10 @@ pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: 
         // Not on the I/O thread, since `post_process_args` is code of the user.
         launch::place(&mut options)?;
         options.verify()?;
+        if let Some(crashes) = options.crashes.filter(|_| !linked) {
+            return Err(Error::option("crashes", format!("{crashes:?}"), "the peer is not linked to a test")
+                .hint("start it with `ct_peer!`"));
+        }
         let mut options = options.settled()?;
         release::build(&mut options).await?;
         let name = name_of(&options);

@@ -19,11 +19,12 @@ use crate::link::handshake::{self, Hello};
 use crate::link::reader::{Read, Reader};
 use crate::link::tcp::{Caller, Listener};
 use crate::mailbox::Message;
+use crate::options::Connection;
 use crate::owner::PeerEvent;
 use crate::reason::Reason;
 use crate::wire::first_edition;
 use crate::wire::frame::{Item, Stream};
-use crate::wire::message::{self, ToOrigin};
+use crate::wire::message::{self, ToOrigin, ToPeer};
 
 /// The most bytes that are read after the end of a peer, if a child continues to write. A pipe or a socket holds less.
 const DRAINED: usize = 8 << 20;
@@ -238,9 +239,12 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
             context.report(ConnectionEvent::Started);
         }
         ToOrigin::Note { text } => shared.note(text),
-        ToOrigin::Pong => {}
+        ToOrigin::Pong => shared.is_link_in_doubt.store(false, Ordering::Release),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
-        ToOrigin::Bye => return Ok(true),
+        ToOrigin::Bye => {
+            shared.has_halted.store(true, Ordering::Release);
+            return Ok(true);
+        }
         ToOrigin::Arrive { id, name, members, timeout } => {
             barrier::arrive(shared, id, name, members, timeout)?;
         }
@@ -269,7 +273,7 @@ pub(super) async fn relay_console(
             () = io_thread::is_set(&mut ending) => break,
             read = reader.read(&mut buffer) => match read {
                 Ok(bytes) if bytes > 0 => bytes,
-                _ => return,
+                _ => return probe_link(&shared),
             },
         };
         shared.print(source, &buffer[..bytes]);
@@ -288,4 +292,13 @@ pub(super) async fn relay_console(
         drained += buffer.len();
     }
     shared.note("a process that left the node's process group is still printing; its output is no longer shown");
+}
+
+/// Pings a node whose console has closed. If it has closed all descriptors, its blocked read keeps the socket open until
+/// a message arrives.
+fn probe_link(shared: &PeerShared) {
+    let is_tcp = matches!(shared.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
+    if is_tcp && !shared.options.is_erlang() && shared.hello.get().is_some() {
+        shared.is_link_in_doubt.store(shared.outbox.send(&message::small(&ToPeer::Ping)), Ordering::Release);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -167,7 +167,7 @@ async fn run(new: New) {
         Ok(()) => control.watch(&mut inbox, &mut ends).await,
         Err(error) => Cause::Link(Some(Reason::Unheard(error.to_string()))),
     };
-    let end = control.end(cause).await;
+    let mut end = control.end(cause).await;
     let ended_at = Instant::now();
     leaks::reap_descendants(&control.shared, end.orderly).await;
     // All that it printed and sent is read before its end is reported.
@@ -176,6 +176,8 @@ async fn run(new: New) {
         // A task that panicked has nothing more to read.
         let _ = task.await;
     }
+    end.failed_stop =
+        end.failed_stop.or(post_mortem::trap_in_stop(&control.shared, &end.reason).await.map(|trap| (trap, None)));
     let reason =
         end.failed_stop.as_ref().filter(|(_, limit)| limit.is_none()).map_or(&end.reason, |(reason, _)| reason);
     post_mortem::examine(&control.shared, reason, spec.is_watched).await;
@@ -227,6 +229,7 @@ impl Control {
         let grace = if self.shared.is_crashing() { LOOK_AT_CRASH } else { EXIT_AFTER_LINK };
         match self.ended_within(grace).await {
             Some(reason) => (reason != Reason::Exited(0)).then_some(Cause::Exited(reason)),
+            None if self.shared.is_link_in_doubt.load(Ordering::Acquire) => Some(Cause::Link(None)),
             None => self.shared.is_crashing().then(|| Cause::StuckInCrash(self.process.handled_signal())),
         }
     }
@@ -245,6 +248,7 @@ impl Control {
         let reason = match cause {
             Cause::Exited(reason) => return Ended::by_itself(reason),
             Cause::Link(None) => {
+                self.shared.is_link_in_doubt.store(false, Ordering::Release);
                 // A process closes its descriptors a moment before it has ended.
                 let grace = if self.shared.options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK };
                 if let Some(reason) = self.ended_unless_killed(grace).await {

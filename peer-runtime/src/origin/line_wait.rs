@@ -16,7 +16,10 @@ use crate::state::PeerState;
 use crate::timeouts::{CALL, Deadline, display};
 
 /// The line that [`Peer::wait_for_line`](crate::Peer::wait_for_line) waits for: one that contains a text, or one for
-/// which a closure returns `true`. A line with colours is tried twice: without them, and then as it is.
+/// which a closure returns `true`.
+///
+/// A line is matched without its colours. For a text, and for a closure that captures nothing, it is then also tried as
+/// it is, so these can look for an escape sequence.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -27,12 +30,23 @@ pub struct LinePattern {
     matches: Box<dyn FnMut(&str) -> bool + Send>,
     /// The name of the line in errors.
     name: String,
+    /// Whether it may see a line twice. A closure with state may count lines.
+    is_stateless: bool,
+}
+
+impl LinePattern {
+    fn accepts(&mut self, line: &Line) -> bool {
+        if !line.text().contains('\x1b') {
+            return (self.matches)(line.text());
+        }
+        (self.matches)(&line.plain_text()) || (self.is_stateless && (self.matches)(line.text()))
+    }
 }
 
 impl From<String> for LinePattern {
     fn from(text: String) -> Self {
         let name = format!("a line that contains {text:?}");
-        Self { matches: Box::new(move |line| line.contains(&text)), name }
+        Self { matches: Box::new(move |line| line.contains(&text)), name, is_stateless: true }
     }
 }
 
@@ -50,7 +64,11 @@ impl From<&String> for LinePattern {
 
 impl<F: FnMut(&str) -> bool + Send + 'static> From<F> for LinePattern {
     fn from(matches: F) -> Self {
-        Self { matches: Box::new(matches), name: "a line that the closure accepts".to_owned() }
+        Self {
+            matches: Box::new(matches),
+            name: "a line that the closure accepts".to_owned(),
+            is_stateless: size_of::<F>() == 0,
+        }
     }
 }
 
@@ -124,7 +142,7 @@ async fn wait(
     mut pattern: Option<LinePattern>,
     timeout: Duration,
 ) -> Result<Line, Error> {
-    let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| line.matches(&mut pattern.matches));
+    let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line));
     let mut next = |complete| std::iter::from_fn(|| reader.lock().next_line(&peer.output, complete)).find(&mut is_it);
     let look = async {
         loop {

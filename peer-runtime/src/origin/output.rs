@@ -46,11 +46,6 @@ impl Line {
         anstream::adapter::strip_str(&self.text).to_string()
     }
 
-    /// Whether `accepts` accepts the line without its escape sequences, or else as it is.
-    pub(super) fn matches(&self, mut accepts: impl FnMut(&str) -> bool) -> bool {
-        (self.text.contains('\x1b') && accepts(&self.plain_text())) || accepts(&self.text)
-    }
-
     /// Returns when the first bytes of the line arrived, counted from the start of the process.
     pub fn time(&self) -> Duration {
         self.time

@@ -1,5 +1,7 @@
 //! Explains the end of a peer beyond its exit status.
 
+use std::sync::atomic::Ordering;
+
 use super::faults::KILLED;
 use super::shared::PeerShared;
 use crate::io_thread;
@@ -8,8 +10,7 @@ use crate::stacks;
 use crate::timeouts::{Deadline, NAMES};
 
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
-const CLOSED: &str =
-    "the process ran on; a server that closes descriptors that it did not open must start as a `program`";
+const CLOSED: &str = "the process ran on; a server that closes descriptors that it did not open, or calls `exec`, must start as a `program`";
 const UNHANDLED: &str =
     "no crash handler ran, as after a stack overflow in a spawned thread; PEER_TRACE=1 shows the line";
 
@@ -45,4 +46,15 @@ pub(super) async fn find_hang(shared: &PeerShared) {
     if let Some(Ok(Some(place))) = io_thread::within(Deadline::after(NAMES), place).await {
         shared.crash_site.set_explanation(&format!("its main thread was {place}"));
     }
+}
+
+/// The trap that ended a peer while it was being stopped. It may have been in its crash handler before the request.
+pub(super) async fn trap_in_stop(shared: &PeerShared, reason: &Reason) -> Option<Reason> {
+    // A halt runs the destructors of C libraries beside the threads that use them. The server is not to blame for that.
+    let is_judged =
+        matches!(reason, Reason::Stopped | Reason::ScopeEnded) && !shared.has_halted.load(Ordering::Acquire);
+    if !is_judged || !shared.process.has_ended() {
+        return None;
+    }
+    Some(shared.process.ended().await).filter(Reason::is_trap)
 }

@@ -64,6 +64,10 @@ pub(crate) struct PeerShared {
     pub(super) frame_limit: usize,
     /// Whether it speaks the [`first_edition`] of the protocol.
     pub(super) is_first_edition: bool,
+    /// Whether it has announced its `exit`.
+    pub(super) has_halted: AtomicBool,
+    /// Set from the end of its console until it proves that its TCP connection is still open.
+    pub(super) is_link_in_doubt: AtomicBool,
     status: Mutex<Status>,
     pub(super) gone: watch::Sender<bool>,
     pub(super) calls: PendingCalls,
@@ -134,6 +138,8 @@ impl PeerShared {
             faults: Faults::default(),
             owner: parts.owner,
             linked: parts.linked,
+            has_halted: AtomicBool::new(false),
+            is_link_in_doubt: AtomicBool::new(false),
             is_read: AtomicBool::new(false),
             exiting_since: OnceLock::new(),
             exit: OnceLock::new(),
@@ -236,6 +242,9 @@ impl PeerShared {
             None => self.explanation(&exit.reason),
         };
         (exit.at, exit.was_stopping, exit.policy) = (at, true, self.options.crashes);
+        if self.options.peer_down.is_some() && !matches!(self.options.shutdown, Shutdown::Graceful(_)) {
+            exit.policy.get_or_insert(Crashes::Ignore);
+        }
         if self.is_tool() && self.is_read.load(Ordering::Acquire) && matches!(exit.reason, Reason::Exited(_)) {
             exit.learn();
         }
@@ -374,7 +383,8 @@ impl PeerShared {
     /// Whether its process is ending or has ended, or waits in a crash for its origin. The first call that returns `true`
     /// sets the time of its end.
     pub(crate) fn is_exiting(&self) -> bool {
-        let is_exiting = self.process.is_exiting() || self.is_crashing();
+        let is_exiting =
+            self.process.is_exiting() || self.is_crashing() || self.is_link_in_doubt.load(Ordering::Acquire);
         // Its crash dump takes a while.
         #[cfg(feature = "erlang")]
         let is_exiting = is_exiting || self.erlang.dumps();

@@ -141,7 +141,8 @@ impl Process {
 
     /// Whether it has crashed, and has not begun to exit.
     pub(crate) fn is_crashing(&self) -> bool {
-        self.handled_signal().is_some() || (self.is_here() && tree::is_dumping_core(self.pid))
+        self.crash_watch.get().is_some_and(CrashWatch::is_crashing)
+            || (self.is_here() && tree::is_dumping_core(self.pid))
     }
 
     /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).

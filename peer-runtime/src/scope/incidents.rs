@@ -33,7 +33,7 @@ impl Incidents {
 
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
-        if state.ended.is_some_and(|ended| exit.at > ended) {
+        if state.ended.is_some_and(|ended| exit.at > ended) && !exit.reason.is_trap() {
             state.late.push(exit.node.clone());
             return;
         }

@@ -15,6 +15,8 @@ pub(crate) enum StopCause {
     Signal(c_int),
     /// It is about to end.
     Exit,
+    /// It has executed another program.
+    Exec,
     /// A signal such as SIGSTOP has stopped its process.
     JobControl,
     /// It is new, has started a thread, or was continued.
@@ -29,7 +31,7 @@ pub(crate) struct Stop {
 
 /// Traces a thread, and the threads that it starts, without stopping it.
 pub(crate) fn seize(tid: u32) -> bool {
-    let options = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT;
+    let options = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT | libc::PTRACE_O_TRACEEXEC;
     // SAFETY: this request takes a number.
     unsafe { request(libc::PTRACE_SEIZE, tid, 0, options as usize) }
 }
@@ -44,6 +46,7 @@ pub(crate) fn next_stop() -> io::Result<Option<Stop>> {
         _ if !libc::WIFSTOPPED(status) => return Ok(None),
         (0, signal) => StopCause::Signal(signal),
         (libc::PTRACE_EVENT_EXIT, _) => StopCause::Exit,
+        (libc::PTRACE_EVENT_EXEC, _) => StopCause::Exec,
         (_, libc::SIGTRAP) => StopCause::Other,
         _ => StopCause::JobControl,
     };
@@ -96,13 +99,50 @@ const GENERAL_REGISTERS: usize = 1;
 
 impl Drop for Stop {
     fn drop(&mut self) {
+        #[cfg(target_arch = "x86_64")]
+        if matches!(self.cause, StopCause::Signal(libc::SIGCHLD | libc::SIGURG | libc::SIGWINCH)) {
+            restart_socket_call(self.tid);
+        }
         let (how, signal) = match self.cause {
             StopCause::Signal(signal) => (libc::PTRACE_CONT, signal),
             StopCause::JobControl => (libc::PTRACE_LISTEN, 0),
-            StopCause::Exit | StopCause::Other => (libc::PTRACE_CONT, 0),
+            StopCause::Exit | StopCause::Exec | StopCause::Other => (libc::PTRACE_CONT, 0),
         };
         // SAFETY: these requests take a number. They fail if the thread was killed meanwhile.
         unsafe { request(how, self.tid, 0, signal as usize) };
+    }
+}
+
+/// Under a tracer, even an ignored signal interrupts a socket call that has a time-out. Repeats that call unless a handler
+/// runs. Event loops expect the interruption, and a repeated `epoll_wait` would delay their timers.
+#[cfg(target_arch = "x86_64")]
+fn restart_socket_call(tid: u32) {
+    use libc::{
+        SYS_accept, SYS_accept4, SYS_read, SYS_readv, SYS_recvfrom, SYS_recvmsg, SYS_sendmsg, SYS_sendto, SYS_write,
+        SYS_writev,
+    };
+    /// `ERESTARTNOHAND` of the kernel.
+    const RESTART: i64 = 514;
+    let calls = [
+        SYS_accept,
+        SYS_accept4,
+        SYS_read,
+        SYS_readv,
+        SYS_recvfrom,
+        SYS_recvmsg,
+        SYS_sendmsg,
+        SYS_sendto,
+        SYS_write,
+        SYS_writev,
+    ];
+    // SAFETY: zeroes are valid registers, and both requests take their address.
+    unsafe {
+        let mut all: user_regs_struct = zeroed();
+        request(libc::PTRACE_GETREGS, tid, 0, (&raw mut all).expose_provenance());
+        if all.rax.cast_signed() == -i64::from(libc::EINTR) && calls.contains(&all.orig_rax.cast_signed()) {
+            all.rax = (-RESTART).cast_unsigned();
+            request(libc::PTRACE_SETREGS, tid, 0, (&raw const all).expose_provenance());
+        }
     }
 }
 

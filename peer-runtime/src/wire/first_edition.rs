@@ -11,7 +11,9 @@ use crate::options::Exec;
 use crate::panic::RemotePanic;
 
 /// The link-time tables of that release. Later ones lack the first.
-const TABLES: [&str; 3] = ["linkme_SUITES", "linkme_HOOKS", "linkme_REMOTE_FUNCTIONS"];
+const TABLES: [&str; 2] = ["linkme_SUITES", "linkme_HOOKS"];
+/// The table of every executable that contains this crate.
+const FUNCTIONS: &str = "linkme_REMOTE_FUNCTIONS";
 
 /// The numbers of the variants `ToPeer::Boot` and `ToOrigin::Panic`.
 const BOOT: u8 = 0;
@@ -20,7 +22,8 @@ const PANIC: u8 = 3;
 /// Whether such a server is the program, or is named behind a prefix.
 pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     let words = std::iter::once(&*exec.program).chain(exec.args.iter().map(Path::new));
-    words.filter_map(Elf::open).any(|elf| TABLES.iter().all(|table| elf.has(table)))
+    let server = words.filter_map(Elf::open).find(|elf| elf.has(FUNCTIONS));
+    server.is_some_and(|elf| TABLES.iter().all(|table| elf.has(table)))
 }
 
 pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {

@@ -268,6 +268,8 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink:
         let default = if owner.id() == scope.id() { test.crashes } else { Crashes::Fail };
         owner.incidents().unnoticed_crashes(Crashes::Report, default)
     }) {
+        // The next test of a group must not report it again.
+        exit.learn();
         outcome.comments.push(exit.to_string());
         sink.note(&test.path(), Note::Crashed(exit));
     }

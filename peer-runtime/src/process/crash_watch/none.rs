@@ -20,6 +20,10 @@ impl CrashWatch {
         match *self {}
     }
 
+    pub(crate) fn is_crashing(&self) -> bool {
+        match *self {}
+    }
+
     pub(crate) fn handled_signal(&self) -> Option<i32> {
         match *self {}
     }

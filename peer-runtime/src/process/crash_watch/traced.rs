@@ -37,6 +37,8 @@ struct Crash {
     tid: u32,
     /// `None` for an exit.
     signal: Option<i32>,
+    /// Whether nothing can keep the process from ending.
+    is_fatal: bool,
     /// Names the frames of the copied stack, which is slow.
     report: Box<dyn FnOnce() -> Option<CrashReport> + Send>,
 }
@@ -52,22 +54,21 @@ impl CrashWatch {
         let by_default = is_relayed || request.program != Path::new(OWN);
         // A thread has one tracer. A debugger needs to be it, and so does the leak check of a sanitizer.
         let is_debugged = debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
-        let is_sanitized = |elf: &Elf| {
-            elf.has(".preinit_array")
-                || elf.mentions(".dynstr", "san.so")
-                || variable("LD_PRELOAD").is_some_and(|libraries| libraries.contains("san"))
-        };
-        let has_rust_names = |elf: &Elf| elf.has(".symtab") && elf.mentions(".comment", "rustc");
         variable("PEER_TRACE").map_or(by_default, |value| !setting::is_off(&value))
             && !is_debugged
-            && Elf::open(&request.program).is_some_and(|elf| has_rust_names(&elf) && !is_sanitized(&elf))
+            && !variable("LD_PRELOAD").is_some_and(|libraries| libraries.contains("san"))
+            && is_traceable(&request.program)
     }
 
     /// Returns `None` if the kernel refuses to trace the process.
     pub(crate) fn begin(pid: u32) -> Option<Self> {
         let observed = Arc::<Mutex<Observed>>::default();
         let watch = Self(Arc::clone(&observed));
-        tracer::trace(pid, move |stop| observed.lock().update(stop)).then_some(watch)
+        let observe = move |stop: &Stop| {
+            observed.lock().update(stop);
+            stop.cause != StopCause::Exec || is_traceable(format!("/proc/{pid}/exe").as_ref())
+        };
+        tracer::trace(pid, observe).then_some(watch)
     }
 
     /// Whether a signal has stopped the process. The kernel shows all stops of a traced process alike.
@@ -78,6 +79,11 @@ impl CrashWatch {
     /// The signal of a crash whose handler is running.
     pub(crate) fn handled_signal(&self) -> Option<i32> {
         self.0.lock().crash.as_ref().filter(|crash| crash.is_in_handler())?.signal
+    }
+
+    /// Whether the process is ending abnormally, or handles a crash.
+    pub(crate) fn is_crashing(&self) -> bool {
+        self.0.lock().crash.as_ref().is_some_and(|crash| crash.is_fatal || crash.is_in_handler())
     }
 
     /// Says where the process was, after it has ended for `reason`.
@@ -123,7 +129,9 @@ impl Observed {
                 let (place, details) = stacks::describe(&sample?);
                 Some(CrashReport { place, details, is_overflow })
             };
-            Crash { tid: stop.tid, signal, report: Box::new(report) }
+            let is_fatal =
+                !signal.is_some_and(|signal| ["SigCgt:", "SigIgn:"].iter().any(|set| is_in(set, stop.tid, signal)));
+            Crash { tid: stop.tid, signal, is_fatal, report: Box::new(report) }
         });
     }
 }
@@ -131,9 +139,21 @@ impl Observed {
 impl Crash {
     /// The kernel blocks a signal while its handler runs.
     fn is_in_handler(&self) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.tid)).unwrap_or_default();
-        let blocked =
-            status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigBlk:")?.trim(), 16).ok());
-        self.signal.zip(blocked).is_some_and(|(signal, blocked)| blocked >> (signal - 1) & 1 == 1)
+        self.signal.is_some_and(|signal| is_in("SigBlk:", self.tid, signal))
     }
+}
+
+/// Whether one of the signal sets of a thread contains `signal`.
+fn is_in(set: &str, tid: u32, signal: i32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{tid}/status")).unwrap_or_default();
+    let bits = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix(set)?.trim(), 16).ok());
+    bits.is_some_and(|bits| bits >> (signal - 1) & 1 == 1)
+}
+
+/// Whether an executable has Rust code with names, and no sanitizer.
+fn is_traceable(program: &Path) -> bool {
+    Elf::open(program).is_some_and(|elf| {
+        let is_sanitized = || elf.has(".preinit_array") || elf.mentions(".dynstr", "san.so");
+        elf.has(".symtab") && elf.mentions(".comment", "rustc") && !is_sanitized()
+    })
 }

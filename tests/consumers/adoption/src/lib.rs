@@ -23,11 +23,24 @@ pub fn perform(steps: &str) {
                 "exit" => std::process::exit(3),            // exit
                 "overflow" => _ = std::thread::spawn(|| recurse(0)).join(),
                 "read-input" => _ = std::io::read_to_string(std::io::stdin()),
+                "segv-on-stop" => _ = libc::signal(libc::SIGTERM, 8),
+                "child-ends" => read_while_a_child_ends(),
                 "hang" => std::thread::park(), // hang
                 _ => panic!("unknown step {step}"),
             }
         }
     }
+}
+
+/// The child ends when this thread has begun to read.
+fn read_while_a_child_ends() {
+    let (socket, _other) = std::os::unix::net::UnixDatagram::pair().unwrap();
+    socket.set_read_timeout(Some(std::time::Duration::from_millis(300))).unwrap();
+    let script = "until grep -q '^State:.S' /proc/$PPID/status; do :; done";
+    let mut child = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
+    let error = socket.recv(&mut [0]).unwrap_err();
+    child.wait().unwrap();
+    println!("the read gave {:?}", error.kind());
 }
 
 #[rustfmt::skip]

@@ -33,9 +33,8 @@ async fn provoke(options: StartOptions) -> peer::Result {
     }
     client.read_to_end(&mut Vec::new())?;
     if variable("STEPS").contains("close-all") {
-        // The client's connection is not the last one to close. A TCP control connection stays open until the crash.
-        let entries =
-            format!("/proc/{}/{}", server.os_pid().unwrap(), if variable("AS") == "tcp" { "task" } else { "fd" });
+        // The client's connection is not the last one to close.
+        let entries = format!("/proc/{}/fd", server.os_pid().unwrap());
         eventually(Duration::from_secs(30), || async { std::fs::read_dir(&entries).map_or(0, Iterator::count) == 0 })
             .await?;
     }
@@ -124,16 +123,32 @@ async fn the_verdict_needs_no_tracing() {
     {
         check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[SEGV]);
     }
+    for (steps, kind) in [("redirect exit", ""), ("close-all exit", "tcp")] {
+        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &["exit status 3"]);
+    }
     check("driven_call", &[("STEPS", "redirect segv")], false, &[SEGV, &line("segv")]);
     check("driven_call", &[("STEPS", "close-all exit")], false, &["exit status 3"]);
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_server_that_closes_its_control_connection_is_named() {
-    for when in ["STEPS", "BEFORE_ENTER"] {
-        let steps = if when == "STEPS" { "close-all hang" } else { "close-all" };
-        check("driven_unnoticed", &[(when, steps)], false, &["closes descriptors"]);
+    for variables in [
+        &[("STEPS", "close-all hang")][..],
+        &[("STEPS", "close-all hang"), ("AS", "tcp")],
+        &[("BEFORE_ENTER", "close-all")],
+    ] {
+        check("driven_unnoticed", variables, false, &["closes descriptors"]);
     }
+}
+
+#[peer_test(timetrap = "30m")]
+async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
+}
+
+#[peer_test(timetrap = "30m")]
+async fn tracing_interrupts_no_read() {
+    check("driven_unnoticed", &[("STEPS", "child-ends")], true, &["the read gave WouldBlock"]);
 }
 
 #[peer_test(timetrap = "30m")]
@@ -163,6 +178,7 @@ async fn programs_and_boots_have_a_line() {
 
 #[peer_test(timetrap = "30m")]
 async fn a_node_overrides_the_crash_policy_of_its_test() {
+    assert!(peer::start(StartOptions::new().crashes(Crashes::Fail)).await.unwrap_err().is_bad_option());
     check("driven_strict", &[("STEPS", "exit")], false, &["exit status 3"]);
     check("driven_lenient", &[("STEPS", "exit")], true, &["exit status 3"]);
     check("driven_unnoticed", &[("STEPS", "redirect")], true, &["1 passed"]);

@@ -87,3 +87,14 @@ async fn call_all_takes_a_time_limit(nodes: Nodes) {
     let error = nodes.call_all_within(Duration::from_millis(7), never, ()).await.unwrap_err();
     assert!(error.is_timeout() && error.to_string().contains("7ms"), "{error}");
 }
+
+#[peer_test]
+async fn a_closure_that_counts_sees_each_line_once() -> peer::Result {
+    let (printf, mut seen) = (ct_peer!({ program: "printf", args: ["\x1b[1m%s\n", 1, 2, 3] }).await?, 0);
+    let third = printf.wait_for_line(move |_: &str| {
+        seen += 1;
+        seen == 3
+    });
+    assert_eq!(third.await?.plain_text(), "3");
+    Ok(())
+}
