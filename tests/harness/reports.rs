@@ -272,12 +272,19 @@ fn unwritable_output_is_reported_once_and_fails_the_run() {
 }
 
 #[test]
-fn a_junit_report_replaces_no_pipe() {
+fn a_pipe_receives_only_the_final_junit_report() {
     let folder = Folder::new();
     let pipe = folder.fifo("pipe");
-    let ran = ran(&["--exact", "cases::passes", "--junit", pipe.to_str().unwrap()]).failed();
-    ran.says(&[&format!("[peer] cannot write --junit {}: not a regular file", pipe.display())]);
+    let reader = std::thread::spawn({
+        let pipe = pipe.clone();
+        move || std::fs::read_to_string(pipe).unwrap()
+    });
+    let to = |path| ran(&["--exact", "cases::passes", "--junit", path]).passed().stdout;
+    to(pipe.to_str().unwrap());
     assert!(pipe.exists() && !pipe.is_file());
+    for text in [reader.join().unwrap(), to("/dev/stdout")] {
+        assert!(text.matches("<?xml").count() == 1 && text.contains("<testcase name=\"cases::passes\""), "{text}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, process};
@@ -21,6 +21,8 @@ pub(super) struct JUnit {
     /// The path as the user gave it, for errors.
     path: PathBuf,
     target: PathBuf,
+    /// Set for a pipe, a device or a descriptor, which cannot be replaced. It receives only the final report.
+    stream: Option<fs::File>,
     suite: TestSuite,
     /// The names of all test cases so far.
     names: HashSet<String>,
@@ -36,8 +38,14 @@ impl JUnit {
         let mut suite = TestSuite::new(text(&name::of_program(&name::own_path())));
         suite.disabled = None;
         suite.set_time(Duration::ZERO);
-        let junit = Self { path: path.to_owned(), target, suite, names: HashSet::new() };
-        junit.write_unfinished("it crashed, was killed, or is still running").map_err(cannot)?;
+        let is_descriptor =
+            ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|start| path.starts_with(start));
+        let is_stream = is_descriptor || fs::metadata(path).is_ok_and(|found| !found.is_file());
+        let stream = is_stream.then(|| fs::File::options().append(true).open(path)).transpose().map_err(cannot)?;
+        let junit = Self { path: path.to_owned(), target, stream, suite, names: HashSet::new() };
+        if !is_stream {
+            junit.write_unfinished("it crashed, was killed, or is still running").map_err(cannot)?;
+        }
         Ok(junit)
     }
 
@@ -120,13 +128,12 @@ impl JUnit {
 
     /// Replaces the whole file in one step.
     fn write(&self, suite: TestSuite) -> io::Result<()> {
-        if fs::metadata(&self.target).is_ok_and(|found| !found.is_file()) {
-            // A rename would replace a device or a pipe.
-            return Err(io::Error::other("not a regular file"));
-        }
         let mut report = Report::new(suite.name.clone());
         report.add_test_suite(suite);
         let xml = report.to_string().map_err(io::Error::other)?;
+        if let Some(mut stream) = self.stream.as_ref() {
+            return stream.write_all(xml.as_bytes());
+        }
         let mut beside = OsString::from(".");
         beside.push(self.target.file_name().unwrap_or_default());
         beside.push(format!(".{}", process::id()));
