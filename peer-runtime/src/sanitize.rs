@@ -31,6 +31,21 @@ pub(crate) fn for_job(text: &str) -> Cow<'_, str> {
     text.split_inclusive('\n').map(broken).collect()
 }
 
+/// Hides the value of `-setcookie Cookie` and `-setcookie Node Cookie` in a command line or a list of arguments.
+pub(crate) fn without_cookies(text: &str) -> String {
+    let mut hidden = 0;
+    let mut words = Vec::new();
+    for word in text.split(' ') {
+        words.push(if hidden > 0 { ".." } else { word });
+        hidden = match hidden {
+            _ if word.contains("-setcookie") => 2,
+            2 if word.contains('@') => 1,
+            _ => 0,
+        };
+    }
+    words.join(" ")
+}
+
 fn sanitize(text: &str, keep_colors: bool) -> Cow<'_, str> {
     if !text.contains(|c| is_unsafe(c) && c != '\n') {
         return Cow::Borrowed(text);

@@ -12,6 +12,7 @@ use super::pending_calls::CallInFlight;
 use super::shared::PeerShared;
 use crate::options::StartOptions;
 use crate::reason::Reason;
+use crate::sanitize;
 use crate::state::PeerState;
 use crate::timeouts::{self, Deadline};
 
@@ -205,7 +206,8 @@ impl fmt::Display for Snapshot {
 
 /// The command line, quoted for a shell.
 pub(super) fn command_line(shared: &PeerShared) -> String {
-    shared.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect::<Vec<_>>().join(" ")
+    let words: Vec<_> = shared.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect();
+    sanitize::without_cookies(&words.join(" "))
 }
 
 /// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
@@ -226,7 +228,7 @@ pub(super) fn describe(shared: &PeerShared, state: &PeerState, more: &str) -> De
         barriers: Vec::new(),
         command_line: command_line(shared),
         // The name is a part of `node`.
-        options: StartOptions { name: None, ..(*shared.options).clone() }.to_string(),
+        options: sanitize::without_cookies(&StartOptions { name: None, ..(*shared.options).clone() }.to_string()),
         network: address::loopback_hint(shared),
         output: shared.output.lock().tail().lines(LINES),
     }

@@ -82,9 +82,10 @@ impl PendingCalls {
 
     /// The calls in flight: those with a caller first, and the longest first among each.
     pub(super) fn in_flight(&self) -> Vec<CallInFlight> {
+        let now = Instant::now();
         let in_flight = |PendingCall { function, since, caller }: &PendingCall| CallInFlight {
             function: Arc::clone(function),
-            time: since.elapsed(),
+            time: now.saturating_duration_since(*since),
             has_caller: caller.is_some(),
         };
         let is_call = |call: &&PendingCall| &*call.function != QUESTION;
