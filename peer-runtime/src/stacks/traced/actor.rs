@@ -46,6 +46,8 @@ pub(super) enum WaitKind {
     Permit,
     Reply,
     Join,
+    /// Any task of a `JoinSet`. The resource is one of them.
+    JoinAny,
     /// A `Notify`, a condition variable or a barrier.
     Event,
     Message,

@@ -135,15 +135,15 @@ impl Inspection {
     ) {
         let clients = sockets::clients(pid);
         let descriptors: BTreeSet<u64> = clients.iter().filter_map(|client| client.descriptor).collect();
-        for branch in watched.iter_mut().flat_map(|it| &mut it.first.branches) {
-            branch.neglects_client =
-                branch.holds.iter().any(|held| matches!(held, Holding::UnreadSocket(it) if descriptors.contains(it)));
-        }
+        let neglects_client = |branch: &Actor| {
+            branch.holds.iter().any(|held| matches!(held, Holding::UnreadSocket(it) if descriptors.contains(it)))
+        };
         let counters = |thread: &Thread| Counters::of(pid, thread.tid?);
         let is_busy = threads.iter().filter_map(counters).any(Counters::may_spin);
         let ignored: Vec<Client> = clients.into_iter().filter(|client| client.is_ignored).collect();
         let mut all = self.actors.iter().chain(watched.iter().flat_map(|it| &it.first.branches));
-        if is_busy || !ignored.is_empty() || all.any(Actor::is_notable) {
+        let is_active = is_busy || watched.iter().any(|it| it.first.is_running);
+        if is_active || !ignored.is_empty() || all.any(|it| it.is_notable() || neglects_client(it)) {
             let before: Vec<_> = users.iter().map(|thread| counters(thread)).collect();
             read_again(tasks, &mut watched);
             let polled: Vec<u64> = watched.iter().filter(|it| it.running == ROUNDS).map(|it| it.task.address).collect();
@@ -178,7 +178,11 @@ impl Inspection {
                 () if has_moved => Progress::Moves,
                 () => Progress::None,
             };
-            self.actors.extend(first.branches.into_iter().map(|branch| Actor { progress, ..branch }));
+            self.actors.extend(first.branches.into_iter().map(|branch| Actor {
+                progress,
+                neglects_client: neglects_client(&branch),
+                ..branch
+            }));
         }
     }
 
@@ -240,10 +244,17 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
         let Some(tasks) = tasks else { continue };
         for watched in groups.values_mut().flat_map(|group| group.iter_mut().take(ALIKE)) {
             let (first, now) = (&watched.first.branches, tasks.read(watched.task));
-            watched.has_moved |= first.len() != now.branches.len() || !first.iter().zip(&now.branches).all(is_same);
-            watched.has_ended |= now.branches.is_empty();
             watched.running += u32::from(now.is_running);
             watched.runnable += u32::from(now.is_running || now.is_scheduled);
+            // The memory of a running task says little.
+            if !now.is_running {
+                let is_same = first.len() == now.branches.len() && first.iter().zip(&now.branches).all(is_same);
+                (watched.has_moved, watched.has_ended) =
+                    (watched.has_moved || !is_same && !watched.first.is_running, now.branches.is_empty());
+                if watched.first.is_running {
+                    watched.first = now;
+                }
+            }
         }
     }
     for group in groups.values_mut().filter(|group| group.len() > ALIKE) {

@@ -42,7 +42,7 @@ fn suspect(node: &str, Group { actor, count, evidence, score, holders }: &Group)
             Some(WaitKind::FullChannel) => "the receiver is in",
             Some(WaitKind::Permit) => "a permit is held by",
             Some(WaitKind::Reply) => "the reply is due from",
-            Some(WaitKind::Join) => "it waits for the end of",
+            Some(WaitKind::Join | WaitKind::JoinAny) => "it waits for the end of",
             _ if holder.is_thread => "the lock is probably held by",
             _ => "the lock is held by",
         };

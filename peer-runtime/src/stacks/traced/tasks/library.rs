@@ -19,6 +19,7 @@ pub(super) const NOTIFIED: u64 = 4;
 const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
 /// Both ends of a `oneshot` channel point to this.
 const ONESHOT: &str = "alloc::sync::ArcInner";
+const HEADER: &str = "tokio::runtime::task::core::Header";
 const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
 const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
 
@@ -72,6 +73,8 @@ pub(super) struct Route(pub(super) u64, pub(super) u64);
 pub(super) enum Meaning {
     /// The task waits, perhaps for something that another task holds.
     Wait(WaitKind, Option<Route>),
+    /// The task waits for a `JoinSet`. The routes lead, one after the other, to a task in it.
+    Children([Route; 3]),
     /// A guard, a permit, or the sender of a reply.
     Hold(Route),
     /// The receiver of a channel: its capacity if it has one, and its counts of messages and senders.
@@ -94,7 +97,14 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
             return Some(Meaning::Wait(WaitKind::Permit, of.member("semaphore").map(|it| Route(it.offset, 0))));
         }
         "tokio::sync::oneshot::Receiver" => (WaitKind::Reply, Some(ONESHOT)),
-        "tokio::runtime::task::join::JoinHandle" => (WaitKind::Join, Some("tokio::runtime::task::core::Header")),
+        "tokio::runtime::task::join::JoinHandle" => (WaitKind::Join, Some(HEADER)),
+        "tokio::task::join_set::JoinSet" => {
+            let (pointer, lists) = types.behind(of, "tokio::util::idle_notified_set::ListsInner")?;
+            let (at, head) = types.field(lists, &["idle", "head"])?;
+            let (_, entry) = types.behind(head, "tokio::util::idle_notified_set::ListEntry")?;
+            let (value, handle) = types.field(entry, &["value"])?;
+            return Some(Meaning::Children([Route(pointer, at), Route(0, value), route(types, handle, HEADER, &[])?]));
+        }
         "tokio::sync::notify::Notified" => (WaitKind::Event, None),
         "tokio::time::sleep::Sleep" => (WaitKind::Timer, None),
         "futures_util::lock::mutex::MutexLockFuture" => (WaitKind::Lock, None),

@@ -116,6 +116,11 @@ impl<'a> Walk<'a> {
                 let resource = route.and_then(|route| self.address(at, route));
                 self.waits.push((Wait { kind, resource }, name));
             }
+            Meaning::Children(routes) => {
+                let resource = routes.into_iter().try_fold(at, |at, route| self.address(at, route));
+                // An accept loop may also wait for its empty set.
+                self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(resource?) }, name));
+            }
             Meaning::Hold(route) => {
                 let resource = self.address(at, route)?;
                 self.holds.push(Holding::Resource(resource));
