@@ -18,17 +18,18 @@ const LIBRARIES: [&str; 12] = [
     "peer_runtime",
 ];
 
-/// The folders of the standard library, of this crate, and of what cargo downloads.
-const FOLDERS: [&str; 9] = [
+/// The folders of this crate, and of what cargo clones.
+const FOLDERS: [&str; 2] = ["/peer-runtime/src/", "/git/checkouts/"];
+
+/// The folders of the standard library, of tokio, and of what cargo downloads. A workspace may use these names, too.
+const FOLDERS_OUTSIDE: [&str; 7] = [
     "/library/std/",
     "/library/core/",
     "/library/alloc/",
     "/library/test/",
     "/rust/deps/",
-    "/peer-runtime/src/",
     "/tokio/src/",
     "/registry/src/",
-    "/git/checkouts/",
 ];
 
 /// A frame of a stack.
@@ -89,6 +90,7 @@ fn is_generated(function: &str) -> bool {
 /// user's even if cargo downloaded it.
 pub(crate) fn is_users_file(file: &str, root: &str) -> bool {
     let path = format!("/{}", below(file, root).unwrap_or(file).trim_start_matches('/'));
+    let is_outside = below(file, root).is_none() && (file.starts_with('/') || file.starts_with("library/"));
     let is_built = path.split_once("/build/").is_some_and(|(_, rest)| rest.split('/').nth(1) == Some("out"));
     let is_vendored = || {
         let mut folders = Path::new(file).ancestors().skip(1).take_while(|folder| *folder != Path::new(root));
@@ -98,6 +100,7 @@ pub(crate) fn is_users_file(file: &str, root: &str) -> bool {
         && !path.starts_with("/rustc/")
         && !FOLDERS.iter().any(|folder| path.contains(folder))
         && !path.match_indices("/src/").any(|(at, _)| released_package(&path[..at]).is_some())
+        && !(is_outside && FOLDERS_OUTSIDE.iter().any(|folder| path.contains(folder)))
         && !is_built
         && !is_vendored()
 }
@@ -133,7 +136,14 @@ mod tests {
         ] {
             assert!(!is_users_file(file, "/kv"), "{file}");
         }
-        for file in ["/kv/src/vendor/mod.rs", "/kv/store/src/lib.rs", "/common/src/lib.rs", "tests/kv.rs"] {
+        for file in [
+            "/kv/src/vendor/mod.rs",
+            "/kv/registry/src/lib.rs",
+            "crates/registry/src/lib.rs",
+            "/kv/library/core/src/lib.rs",
+            "/common/src/lib.rs",
+            "tests/kv.rs",
+        ] {
             assert!(is_users_file(file, "/kv"), "{file}");
         }
     }

@@ -72,5 +72,5 @@ fn check_panics(text: &str) {
         assert!(logged(&line, &[]).is_none_or(|(_, message)| line.contains(message)));
     }
     assert!(Listed::parse(text, std::time::UNIX_EPOCH).is_none_or(|panic| text.contains(panic.location)));
-    assert!(users_location(text).is_none_or(|location| text.contains(&location)));
+    assert!(users_location(text, "").is_none_or(|location| text.contains(&location)));
 }

@@ -26,7 +26,7 @@ impl Frames {
 
     /// Whether the panic was caught by the user's code, not by a library that runs threads, tasks or requests.
     pub(super) fn is_caught(&self) -> bool {
-        is_caught(&parse(&self.0.to_string()))
+        is_caught(&parse(&self.0.to_string(), ""))
     }
 
     /// The frames that `RUST_BACKTRACE` requests; `None` if it requests none.
@@ -36,12 +36,12 @@ impl Frames {
 }
 
 /// Reads the text of a backtrace: lines such as `  3: kv::sum` and `     at ./src/kv.rs:2:3`.
-fn parse(backtrace: &str) -> Vec<StackFrame> {
+fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     let mut frames: Vec<StackFrame> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         match (line.strip_prefix("at "), frames.last_mut()) {
             (Some(location), Some(frame)) => {
-                *frame = StackFrame::at(frame.function.clone(), location.trim_start_matches("./"), "")
+                *frame = StackFrame::at(frame.function.clone(), location.trim_start_matches("./"), root)
             }
             _ => {
                 let function = line.split_once(": ").map_or(line, |(_, function)| function).to_owned();
@@ -53,8 +53,8 @@ fn parse(backtrace: &str) -> Vec<StackFrame> {
 }
 
 /// The source location of the user's innermost frame in the text of a backtrace, outside of any panic hook.
-pub(crate) fn users_location(backtrace: &str) -> Option<String> {
-    let frames = parse(backtrace);
+pub(crate) fn users_location(backtrace: &str, root: &str) -> Option<String> {
+    let frames = parse(backtrace, root);
     let hook = frames.iter().position(|frame| frame.function.contains("rust_begin_unwind")).unwrap_or(0);
     frames.into_iter().skip(hook).find(StackFrame::is_of_user)?.location
 }

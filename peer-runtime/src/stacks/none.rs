@@ -15,6 +15,10 @@ impl Stacks {
         Vec::new()
     }
 
+    pub(crate) fn root(&self, _: &str) -> Option<&'static str> {
+        None
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         true
     }

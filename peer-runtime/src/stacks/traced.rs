@@ -80,6 +80,11 @@ impl Stacks {
         self.0.views()
     }
 
+    /// The directory in which the program of a node was compiled, if that is known.
+    pub(crate) fn root(&self, node: &str) -> Option<&'static str> {
+        Some(module::executable(&self.0.nodes.iter().find(|it| it.name == node)?.sample)?.0.root())
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.nodes.is_empty()
     }

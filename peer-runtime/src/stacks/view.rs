@@ -39,6 +39,8 @@ pub(crate) struct Functions {
 pub(crate) struct Hang {
     pub(crate) stopped: Option<String>,
     pub(crate) deadlock: Option<String>,
+    /// Whether a timer in the node will end the deadlock.
+    pub(crate) deadlock_ends: bool,
     /// The strongest evidence first.
     pub(crate) suspects: Vec<Suspect>,
     /// Whether a node leaves a request unread, or does not notice that a client has given up.
@@ -52,4 +54,6 @@ pub(crate) struct Suspect {
     pub(crate) locations: Vec<String>,
     /// Whether the evidence is enough to blame it for a time-out.
     pub(crate) is_strong: bool,
+    /// Whether it spins, blocks its runtime, or contends. Any other wait may be intended.
+    pub(crate) is_blocked: bool,
 }

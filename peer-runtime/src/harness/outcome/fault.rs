@@ -97,10 +97,7 @@ impl Fault {
 
     /// Whether the test waited for something that did not happen in time.
     pub(crate) fn is_timeout(&self) -> bool {
-        let says_so = || {
-            let text = truncate::text(&self.innermost().to_string()).to_lowercase();
-            TIMEOUTS.iter().any(|words| text.contains(words))
-        };
+        let says_so = || mentions_timeout(&self.innermost().to_string());
         match self.innermost() {
             Self::TimedOut(_) | Self::Interrupted => true,
             Self::Returned(error) => {
@@ -197,6 +194,35 @@ impl fmt::Display for Fault {
             Self::Drop(fault) => write!(f, "the `Drop` of its fixture failed: {fault}"),
             Self::Interrupted => f.write_str("the run was interrupted"),
             Self::NotRun(error) => write!(f, "could not run: {error}"),
+        }
+    }
+}
+
+fn mentions_timeout(text: &str) -> bool {
+    let text = truncate::text(text).to_lowercase();
+    // Neither compared values count, except errors, nor names such as `election_timeout`.
+    let is_value = |line: &&str| {
+        ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
+    };
+    text.lines().filter(|line| !is_value(line)).any(|line| {
+        let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
+        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && !line[at + words.len()..].starts_with('_'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_outs_of_clients_are_recognised() {
+        for text in
+            ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
+        {
+            assert!(mentions_timeout(text), "{text}");
+        }
+        for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
+            assert!(!mentions_timeout(text), "{text}");
         }
     }
 }

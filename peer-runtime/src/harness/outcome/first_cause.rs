@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::fault::Fault;
+use super::node_panics::unwound;
 use super::peers::Peers;
 use crate::harness::declare::BodyError;
 use crate::reason::Reason;
@@ -72,8 +73,10 @@ impl FirstCause {
         let mut panics = peers.panics.of_test(scope, output, text.contains("PoisonError"));
         panics.retain(|panic| panic.at <= failed_at && panic.location != location && !text.contains(&panic.location));
         let hang = peers.stacks.hang(&text);
-        let has_waited = fault.is_timeout() || hang.ignores_client;
-        let evidence = Evidence { peers, output, text, failed_at, panics, hang, has_waited };
+        // A failing test closes its connections, which a healthy server that only writes does not notice either.
+        let is_blocked = hang.suspects.first().is_some_and(|suspect| suspect.is_strong && suspect.is_blocked);
+        let has_waited = fault.is_timeout() || hang.ignores_client && is_blocked;
+        let evidence = Evidence { peers, output, text, since: scope.since(), failed_at, panics, hang, has_waited };
         let cause = evidence.exit(scope).or_else(|| evidence.of_running_nodes());
         let notes = evidence.notes(cause.as_ref().map_or("", |cause| &cause.what));
         (cause, notes)
@@ -89,6 +92,8 @@ struct Evidence<'a> {
     output: &'a [Line],
     /// The failure that the test saw.
     text: String,
+    /// When the scope began.
+    since: Instant,
     failed_at: Instant,
     /// Oldest first.
     panics: Vec<PrintedPanic>,
@@ -112,19 +117,29 @@ impl Evidence<'_> {
             return Some(self.of_panic(panic, &format!(" ({})", exit.reason)));
         }
         // A tool may just have finished its work.
-        let stronger = (!exit.is_crash()).then(|| self.proof().or_else(|| self.panic_within(RECENT_PANIC))).flatten();
-        stronger.or_else(|| Some(FirstCause { what: exit.to_string(), before: Some(self.failed_at - exit.at) }))
+        let has_stronger = || {
+            self.has_waited && self.strong().is_some()
+                || self.proof().or_else(|| self.panic_within(RECENT_PANIC)).is_some()
+        };
+        (exit.is_crash() || !has_stronger())
+            .then(|| FirstCause { what: exit.to_string(), before: Some(self.failed_at - exit.at) })
     }
 
     fn of_running_nodes(&self) -> Option<FirstCause> {
-        let recent = if is_consequence(&self.text) { Duration::MAX } else { RECENT_PANIC };
+        let recent = if is_consequence(&self.text) && self.panics.iter().any(|panic| self.text.contains(&panic.node)) {
+            Duration::MAX
+        } else {
+            RECENT_PANIC
+        };
         let certain = self.proof().or_else(|| self.panic_within(recent));
         if certain.is_some() || !self.has_waited {
             return certain;
         }
         let stated = stated_wait(&self.text);
-        let during_wait = stated.and_then(|wait| self.panic_within(wait.saturating_add(RECENT_PANIC)));
-        let strong = self.hang.suspects.first().filter(|suspect| suspect.is_strong);
+        let strong = self.strong();
+        // What is stuck now says more than a panic at some time of a long wait. The panic is then a candidate.
+        let during_wait =
+            stated.filter(|_| strong.is_none()).and_then(|wait| self.panic_within(wait.saturating_add(RECENT_PANIC)));
         let running = self.peers.running();
         let names = |node: &str, function: &str| (self.text.contains(function), self.text.contains(node));
         let call = running.iter().min_by_key(|(node, function, _)| std::cmp::Reverse(names(node, function)));
@@ -142,11 +157,15 @@ impl Evidence<'_> {
             return (!candidates.is_empty())
                 .then(|| FirstCause::lasting(format!("{}{candidates}", FirstCause::UNKNOWN)));
         };
-        let candidates = self.candidates(&cause.what, stated.is_none());
+        let candidates = self.candidates(&cause.what, stated.is_none() || strong.is_some());
         if !candidates.is_empty() {
             cause.what += &format!("\nother candidates:{candidates}");
         }
         Some(cause)
+    }
+
+    fn strong(&self) -> Option<&Suspect> {
+        self.hang.suspects.first().filter(|suspect| suspect.is_strong)
     }
 
     /// What is wrong whatever the test saw.
@@ -155,12 +174,15 @@ impl Evidence<'_> {
             .stopped
             .clone()
             .filter(|_| self.has_waited)
-            .or_else(|| self.hang.deadlock.clone())
+            .or_else(|| self.hang.deadlock.clone().filter(|_| self.has_waited || !self.hang.deadlock_ends))
             .map(FirstCause::lasting)
     }
 
     fn panic_within(&self, time: Duration) -> Option<FirstCause> {
-        self.panics.iter().find(|panic| self.failed_at - panic.at <= time).map(|panic| self.of_panic(panic, ""))
+        self.panics
+            .iter()
+            .find(|panic| self.failed_at.saturating_duration_since(unwound(panic, self.since, self.output)) <= time)
+            .map(|panic| self.of_panic(panic, ""))
     }
 
     /// Blames a panic, or the earlier one from which it follows.
@@ -173,7 +195,7 @@ impl Evidence<'_> {
             .rfind(is_original)
             .unwrap_or(panic);
         FirstCause {
-            what: self.peers.panics.describe(panic, self.output, end),
+            what: self.peers.panics.describe(panic, (self.output, &self.peers.stacks), end),
             before: Some(self.failed_at - panic.at),
         }
     }
@@ -188,7 +210,7 @@ impl Evidence<'_> {
             .filter(move |panic| !said.contains(&panic.location) && seen.insert(&panic.location));
         panics.take(LISTED).map(|panic| {
             let when = format!(" ({} before the failure)", timeouts::tenths(self.failed_at - panic.at));
-            self.peers.panics.describe(panic, self.output, &when)
+            self.peers.panics.describe(panic, (self.output, &self.peers.stacks), &when)
         })
     }
 
@@ -205,7 +227,7 @@ impl Evidence<'_> {
     fn notes(&self, said: &str) -> Vec<String> {
         let mut notes: Vec<String> = self.other_panics(said).collect();
         if said.is_empty()
-            && let Some(suspect) = self.hang.suspects.first().filter(|suspect| suspect.is_strong)
+            && let Some(suspect) = self.strong()
         {
             notes.push(format!("perhaps unrelated: {}", suspect.text));
         }

@@ -7,6 +7,7 @@ use crate::origin::Snapshot;
 use crate::panic::{self, LIST, Listed};
 use crate::scope::{Line, PrintedPanic, Scope};
 use crate::stack_frame::StackFrame;
+use crate::stacks::Stacks;
 use crate::timeouts::{Deadline, PANIC_LIST};
 use crate::{sanitize, truncate};
 
@@ -56,7 +57,7 @@ impl NodePanics {
                 } else if let Some((_, number)) =
                     numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
                 {
-                    let caller = panic::users_location(&peer.backtrace(*number, deadline));
+                    let caller = panic::users_location(&peer.backtrace(*number, deadline), "");
                     all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
                 }
             }
@@ -69,8 +70,10 @@ impl NodePanics {
     pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
         let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
         // The usual lines of a panic may have arrived after the list.
-        let is_new =
-            |all: &[PrintedPanic], it: &PrintedPanic| !all.iter().any(|known| known.location.starts_with(&it.location));
+        let is_new = |all: &[PrintedPanic], it: &PrintedPanic| {
+            let is_same = |known: &PrintedPanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
+            !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
+        };
         all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
         all.extend(logged(scope.since(), output).filter(|it| is_new(&all, it)).collect::<Vec<_>>());
         scope.and_outer().filter(|_| !with_received).for_each(|scope| scope.incidents().retain_unknown(&mut all));
@@ -80,7 +83,7 @@ impl NodePanics {
     }
 
     /// Describes a panic by the user's line, even if a library panicked. `end` is appended to the first line.
-    pub(super) fn describe(&self, panic: &PrintedPanic, output: &[Line], end: &str) -> String {
+    pub(super) fn describe(&self, panic: &PrintedPanic, (output, stacks): (&[Line], &Stacks), end: &str) -> String {
         let PrintedPanic { node, location, .. } = panic;
         if !is_in_library(location) {
             return format!("{panic}{end}");
@@ -94,7 +97,7 @@ impl NodePanics {
             .collect();
         let asked =
             self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
-        match asked.or_else(|| panic::users_location(&lines.join("\n"))) {
+        match asked.or_else(|| panic::users_location(&lines.join("\n"), stacks.root(node).unwrap_or_default())) {
             Some(caller) => {
                 format!("{}{end}\n  raised at {location}", PrintedPanic { location: caller, ..panic.clone() })
             }
@@ -109,13 +112,26 @@ impl NodePanics {
     }
 }
 
+/// When a panic began to unwind. The standard library first prints the backtrace, which can take seconds.
+pub(super) fn unwound(panic: &PrintedPanic, since: Instant, output: &[Line]) -> Instant {
+    let after = &output[output.partition_point(|line| since + line.at < panic.at)..];
+    let lines = after.iter().filter(|line| line.node == panic.node).take(BACKTRACE).skip(1);
+    let lines =
+        lines.take_while(|line| !line.text.contains("panicked at")).skip_while(|line| line.text != "stack backtrace:");
+    let frames = lines
+        .take_while(|line| !line.text.starts_with("note: "))
+        .filter(|line| line.text.trim_start().starts_with("at "));
+    frames.last().map_or(panic.at, |line| since + line.at)
+}
+
 fn is_in_library(location: &str) -> bool {
     location.contains(".rs:") && !StackFrame::at(String::new(), location, "").is_of_user()
 }
 
-/// The panics in the log lines of a scope that began at `since`.
+/// The newest panics in the log lines of a scope that began at `since`.
 fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic> {
-    let lines = output.iter().enumerate().filter(|(_, line)| !line.node.is_empty() && line.text.contains("panic"));
+    let lines =
+        output.iter().enumerate().rev().filter(|(_, line)| !line.node.is_empty() && line.text.contains("panic"));
     let panics = lines.filter_map(move |(at, Line { at: time, node, text, .. })| {
         let next = output[at + 1..].iter().filter(|line| line.node == *node).take(2);
         let (text, next): (_, Vec<_>) = (sanitize::text(text), next.map(|line| sanitize::text(&line.text)).collect());
@@ -128,4 +144,27 @@ fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic>
         })
     });
     panics.take(LOGGED)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_panic_unwinds_after_its_backtrace() {
+        let at = Instant::now();
+        let panic = PrintedPanic { at, node: "kv".into(), location: "src/kv.rs:1:1".into(), message: None };
+        let output =
+            [(0, "no quorum"), (0, "stack backtrace:"), (3, "  at ./src/kv.rs:1:1"), (3, "note: .."), (9, "at ease")];
+        let output = output.map(|(at, text)| Line {
+            at: Duration::from_secs(at),
+            node: "kv".into(),
+            text: text.into(),
+            is_shown: false,
+        });
+        assert_eq!(unwound(&panic, at, &output) - at, Duration::from_secs(3));
+        assert_eq!(unwound(&panic, at, &output[3..]), at);
+    }
 }

@@ -13,6 +13,8 @@ pub(super) struct Actor {
     /// A `select!` has several.
     pub(super) waits: Vec<Wait>,
     pub(super) holds: Vec<Holding>,
+    /// Whether a timer around its wait will end it.
+    pub(super) has_timeout: bool,
     /// Whether it handles a request of an HTTP or gRPC server.
     pub(super) is_handler: bool,
     /// Whether it has a connection that it does not read, from the test or from a client that has hung up.

@@ -43,7 +43,8 @@ impl<'a> Graph<'a> {
     /// Actors that each wait for the next one, and for nothing else.
     pub(super) fn cycle(&self) -> Option<Vec<usize>> {
         let awaited = |at: usize| match (&self.actors[at].waits[..], self.actors[at].progress) {
-            ([only], Progress::None) if only.kind != WaitKind::JoinAny => only.resource,
+            // Another task of a set may end, and permits may lie anywhere.
+            ([only], Progress::None) if !matches!(only.kind, WaitKind::JoinAny | WaitKind::Permit) => only.resource,
             _ => None,
         };
         // A resource may become free if one of its holders can go on. Then those that wait for it can go on, too.

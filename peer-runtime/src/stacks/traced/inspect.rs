@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::actor::{Actor, Holding, Progress, WaitKind};
+use super::graph::Graph;
 use super::memory::Memory;
 use super::module;
 use super::progress::Counters;
@@ -12,6 +13,7 @@ use super::sample::Sample;
 use super::sockets::{self, Client};
 use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
+use super::unanswered::Earlier;
 use crate::timeouts::{self, Deadline, PROGRESS};
 
 /// How often a task is read again while it is watched.
@@ -47,7 +49,7 @@ impl Inspection {
     pub(super) fn of(
         (sample, pid): (&Sample, Option<u32>),
         threads: &[Thread],
-        earlier: Option<&Memory>,
+        earlier: Option<&Earlier>,
         budget: Duration,
     ) -> Self {
         let (users, actors): (Vec<&Thread>, Vec<Actor>) =
@@ -70,7 +72,7 @@ impl Inspection {
                 let watched = tasks.as_ref().map(|tasks| node.read(tasks, &users, budget)).unwrap_or_default();
                 node.watch(pid, tasks.as_ref(), watched, (threads, &users));
                 if let Some((tasks, earlier)) = tasks.zip(earlier) {
-                    node.add_cancelled(&Tasks { memory: earlier, ..tasks }, budget);
+                    node.add_cancelled(&tasks, earlier, budget);
                 }
             }
             Some((_, Err(error))) if has_runtime => {
@@ -80,6 +82,12 @@ impl Inspection {
             _ => {}
         }
         node.find_holders(&users);
+        node
+    }
+
+    pub(super) fn failed() -> Self {
+        let mut node = Self::default();
+        node.note("threads and tasks are missing: `peer` panicked while it read them");
         node
     }
 
@@ -101,7 +109,11 @@ impl Inspection {
                 actor.waits.iter_mut().for_each(|wait| wait.resource = Some(lock));
             }
         }
+        let lacks_future = all.len() < self.actors.iter().filter(|actor| actor.is_in_block_on()).count();
         all.extend(tasks.find(search, &mut self.notes));
+        if lacks_future && self.notes.is_empty() {
+            self.note("async tasks are missing: a future in `block_on`, such as `main`, needs `opt-level = 0`");
+        }
         let is_cut = search.left().is_zero();
         let watched = |task: &Task| Watched {
             task: *task,
@@ -139,17 +151,19 @@ impl Inspection {
             branch.holds.iter().any(|held| matches!(held, Holding::UnreadSocket(it) if descriptors.contains(it)))
         };
         let counters = |thread: &Thread| Counters::of(pid, thread.tid?);
-        let is_busy = threads.iter().filter_map(counters).any(Counters::may_spin);
+        let busy = threads.iter().filter_map(|it| Some((it, counters(it)?))).filter(|(_, it)| it.may_spin());
+        let busy: Vec<_> = busy.collect();
         let ignored: Vec<Client> = clients.into_iter().filter(|client| client.is_ignored).collect();
         let mut all = self.actors.iter().chain(watched.iter().flat_map(|it| &it.first.branches));
-        let is_active = is_busy || watched.iter().any(|it| it.first.is_running);
+        let is_active = !busy.is_empty() || watched.iter().any(|it| it.first.is_running);
         if is_active || !ignored.is_empty() || all.any(|it| it.is_notable() || neglects_client(it)) {
             let before: Vec<_> = users.iter().map(|thread| counters(thread)).collect();
             read_again(tasks, &mut watched);
             let polled: Vec<u64> = watched.iter().filter(|it| it.running == ROUNDS).map(|it| it.task.address).collect();
             watched.retain(|it| !it.has_ended);
             for ((thread, actor), before) in users.iter().zip(&mut self.actors).zip(before) {
-                actor.progress = match before.zip(counters(thread)) {
+                let measured = before.zip(counters(thread));
+                actor.progress = match measured {
                     Some((before, after)) => before.until(after),
                     None if thread.tid.is_none() => Progress::None,
                     None => Progress::Moves,
@@ -157,6 +171,7 @@ impl Inspection {
                 // A loop that sleeps or prints moves, but its task never yields.
                 if actor.progress == Progress::Moves
                     && actor.is_in_runtime
+                    && measured.is_some_and(|(before, after)| before.ran(after))
                     && polled.iter().any(|task| thread.words.contains(task))
                 {
                     actor.progress = Progress::None;
@@ -168,6 +183,7 @@ impl Inspection {
             }
             self.ignores_client = !ignored.is_empty() && sockets::clients(pid).iter().any(|it| ignored.contains(it));
         }
+        let is_busy = busy.iter().any(|(thread, before)| counters(thread).is_some_and(|after| before.ran(after)));
         let thread_has_task = self.actors.iter().any(|it| it.is_in_runtime && it.progress != Progress::Moves);
         for Watched { first, has_moved, running, runnable, .. } in watched {
             let spins = is_busy && !thread_has_task && running > 0 && runnable > ROUNDS / 2;
@@ -186,26 +202,41 @@ impl Inspection {
         }
     }
 
-    /// Replaces the tasks by those of an earlier copy, if the server has cancelled handlers since.
-    fn add_cancelled(&mut self, earlier: &Tasks<'_>, budget: Duration) {
-        let read = Self::default().read(earlier, &[], budget / 4).into_iter().filter(|it| !it.first.is_running);
-        let mut before: Vec<Actor> = read.flat_map(|it| it.first.branches).collect();
-        let handlers =
-            |actors: &[Actor]| actors.iter().filter(|it| it.is_handler && it.progress != Progress::Moves).count();
-        if handlers(&before) <= handlers(&self.actors) {
+    /// Adds the tasks of earlier copies, if handlers that hung then have ended since.
+    fn add_cancelled(&mut self, tasks: &Tasks<'_>, earlier: &Earlier, budget: Duration) {
+        let Earlier::Twice(copies) = earlier else {
+            if let Earlier::TooLarge = earlier {
+                self.note(
+                    "async tasks are missing if the server has cancelled a request: its heap was too large for a copy",
+                );
+            }
+            return;
+        };
+        let [first, second] =
+            copies.each_ref().map(|memory| Tasks { memory, types: tasks.types, image: tasks.image.clone() });
+        let mut before = Vec::new();
+        for Watched { task, first, .. } in Self::default().read(&first, &[], budget / 4) {
+            let progress = if second.read(task).branches == first.branches { Progress::None } else { Progress::Moves };
+            before.extend(first.branches.into_iter().filter(|_| !first.is_running).map(|it| Actor { progress, ..it }));
+        }
+        // The last resource of a branch is its task. What is wrong now stays.
+        let task = |actor: &Actor| actor.resources().last();
+        let is_wrong = |it: &&Actor| it.progress == Progress::Spins || it.progress == Progress::None && it.is_notable();
+        let kept: BTreeSet<_> = self.actors.iter().filter(is_wrong).map(task).collect();
+        before.retain(|actor| !kept.contains(&task(actor)));
+        if !before.iter().any(|actor| actor.is_handler && actor.progress == Progress::None) {
             return;
         }
-        // The end of a handler frees what it held, so only tasks that are no part of its wait must still be the same.
-        let of_handlers = before.iter().filter(|it| it.is_handler);
-        let awaited: BTreeSet<u64> = of_handlers.filter_map(|it| it.wait()?.resource).collect();
-        let now: BTreeMap<_, _> =
-            self.actors.iter().map(|it| ((it.resources().last(), it.frames.as_ptr()), it.progress)).collect();
-        for actor in before.iter_mut().filter(|it| !it.is_handler && !it.resources().any(|it| awaited.contains(&it))) {
-            actor.progress = *now.get(&(actor.resources().last(), actor.frames.as_ptr())).unwrap_or(&Progress::Moves);
+        // Two copies say little about progress, so other tasks are taken only if a handler waits for them.
+        let mut wanted: BTreeSet<_> = before.iter().filter(|it| it.is_handler).map(task).collect();
+        let (graph, mut seen) = (Graph::of(&before), BTreeSet::new());
+        for handler in (0..before.len()).filter(|at| before[*at].is_handler) {
+            let chain = std::iter::successors(graph.holder(handler), |at| graph.holder(*at));
+            wanted.extend(chain.take_while(|at| seen.insert(*at)).map(|at| task(&before[at])));
         }
-        self.actors.retain(|actor| actor.is_thread || actor.progress == Progress::Spins);
-        self.actors.append(&mut before);
-        self.note("tasks are shown as they were while the test waited: that request has ended since");
+        self.actors.retain(|actor| !wanted.contains(&task(actor)));
+        self.actors.extend(before.into_iter().filter(|actor| wanted.contains(&task(actor))));
+        self.note("a request is shown as it was while the test waited: it has ended since");
     }
 
     /// Finds the threads that hold what no task holds. A guard refers to its lock, so that address is on the stack of the

@@ -28,13 +28,16 @@ pub(super) struct Module {
     has_hyper: OnceLock<bool>,
 }
 
-/// By device and inode.
-static MODULES: Mutex<Vec<((u64, u64), &'static Module)>> = Mutex::new(Vec::new());
+/// The device, the inode, the size and the time of the last write: a test may copy another build over a file.
+type FileId = (u64, u64, u64, Option<std::time::SystemTime>);
+
+static MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::new());
 
 impl Module {
     pub(super) fn of(file: &File) -> Option<&'static Self> {
         let metadata = file.metadata().ok()?;
-        let (mut modules, id) = (MODULES.lock(), (metadata.dev(), metadata.ino()));
+        let (mut modules, id) =
+            (MODULES.lock(), (metadata.dev(), metadata.ino(), metadata.len(), metadata.modified().ok()));
         if let Some((_, module)) = modules.iter().find(|(known, _)| *known == id) {
             return Some(module);
         }
@@ -67,9 +70,13 @@ impl Module {
         self.names.get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
     }
 
+    /// The directory in which its `main` was compiled, or nothing.
+    pub(super) fn root(&'static self) -> &'static str {
+        self.names().lock().root.unwrap_or_default()
+    }
+
     pub(super) fn tasks(&'static self) -> &'static Mutex<TaskTypes> {
-        let root = self.names().lock().root.unwrap_or_default();
-        self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), root)))
+        self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
     /// Whether it is a Rust program without line tables. Looks at those of `main` only if `closely`.

@@ -12,6 +12,9 @@ use super::symbols::{Symbols, demangled};
 use super::units::{self, Data, Unit, Units};
 use crate::stack_frame::{StackFrame, is_users_file, released_package};
 
+/// The most bytes of code without a line that are skipped.
+const UNNUMBERED: u64 = 1024;
+
 /// Which frames get their source location.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Lines {
@@ -78,7 +81,11 @@ impl Names {
             return None;
         }
         let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
-        let mut inlined = context.as_ref()?.find_frames(address).skip_all_loads().ok()?;
+        let context = context.as_ref()?;
+        // The compiler gives some instructions no line. They count as the instruction before them.
+        let lacks_line = |at: &u64| context.find_location(*at).ok().flatten().is_some_and(|it| it.line.is_none());
+        let address = (address.saturating_sub(UNNUMBERED)..=address).rfind(|at| !lacks_line(at)).unwrap_or(address);
+        let mut inlined = context.find_frames(address).skip_all_loads().ok()?;
         let mut frames = Vec::new();
         while let Ok(Some(frame)) = inlined.next() {
             let function = frame.function.as_ref().and_then(|function| Some(demangled(&function.raw_name().ok()?)));

@@ -12,7 +12,7 @@ pub(super) struct Counters {
     pub(super) is_runnable: bool,
     /// How often it has begun to wait.
     waits: u64,
-    /// How long it has run, or waited for a processor. Some kernels do not count this.
+    /// How long it has run. Some kernels do not count this.
     active: Option<Duration>,
 }
 
@@ -21,22 +21,29 @@ impl Counters {
         let read = |name| fs::read_to_string(format!("/proc/{pid}/task/{tid}/{name}")).ok();
         let status = read("status")?;
         let value = |name| status.split_once(name)?.1.split_whitespace().next();
-        let sum = |text: String| text.split(' ').take(2).map(|it| it.parse::<u64>().ok()).sum::<Option<u64>>();
-        let active = read("schedstat").and_then(sum).filter(|sum| *sum > 0).map(Duration::from_nanos);
+        let active = read("schedstat")
+            .and_then(|text| text.split(' ').next()?.parse().ok())
+            .filter(|time| *time > 0)
+            .map(Duration::from_nanos);
         let waits = value("\nvoluntary_ctxt_switches:")?.parse().ok()?;
         Some(Self { is_runnable: value("\nState:")? == "R", waits, active })
     }
 
-    /// Whether it runs, and has run for longer than the test took to notice.
+    /// Whether it runs, and has run for some time.
     pub(super) fn may_spin(self) -> bool {
-        self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS)
+        self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS / 8)
+    }
+
+    /// Whether it got a processor until `later`. On a loaded machine, it may get none.
+    pub(super) fn ran(self, later: Self) -> bool {
+        later.waits > self.waits || self.active.zip(later.active).is_none_or(|(before, after)| after > before)
     }
 
     /// What the thread did until `later`.
     pub(super) fn until(self, later: Self) -> Progress {
         // A thread that was traced may still be on its way back into its wait.
         match (later.waits.saturating_sub(self.waits) <= u64::from(self.is_runnable), later.is_runnable) {
-            (true, true) if self.may_spin() => Progress::Spins,
+            (true, true) if self.may_spin() && self.ran(later) => Progress::Spins,
             (true, false) => Progress::None,
             _ => Progress::Moves,
         }

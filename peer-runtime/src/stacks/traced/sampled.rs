@@ -49,13 +49,15 @@ impl Sampled {
         let copies: Vec<_> = self.nodes.iter().map(|node| unanswered::copy_of(node.pid?)).collect();
         let all: Vec<Inspection> = thread::scope(|scope| {
             let started = self.nodes.iter().zip(self.threads()).zip(&copies).map(|((node, (_, threads)), copy)| {
-                let inspect = move || Inspection::of((&node.sample, node.pid), threads, copy.as_deref(), budget);
+                let inspect = move || Inspection::of((&node.sample, node.pid), threads, copy.as_ref(), budget);
                 (thread::Builder::new().name("peer-tasks".to_owned()).spawn_scoped(scope, inspect), inspect)
             });
             let started: Vec<_> = started.collect();
             started
                 .into_iter()
-                .map(|(it, inspect)| it.map_or_else(|_| inspect(), |it| it.join().unwrap_or_default()))
+                .map(|(it, inspect)| {
+                    it.map_or_else(|_| inspect(), |it| it.join().unwrap_or_else(|_| Inspection::failed()))
+                })
                 .collect()
         });
         let locations: Vec<_> = all.iter().map(evidence::locations).collect();

@@ -1,7 +1,7 @@
 //! Keeps the evidence of a request that hangs.
 //!
 //! hyper drops the handler of a request when its client gives up, which is before the test fails. So the memory of such a
-//! server is copied once when a connection from the test falls silent. Only a failed test reads the copy.
+//! server is copied when a connection from the test falls silent. Only a failed test reads the copies.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -27,9 +27,18 @@ struct Copies {
     nodes: Vec<NodeCopy>,
 }
 
+/// The memory of a node while a connection to it was silent.
+#[derive(Clone)]
+pub(super) enum Earlier {
+    TooLarge,
+    Once(Arc<Memory>),
+    /// A handler that is the same in both copies hung.
+    Twice([Arc<Memory>; 2]),
+}
+
 struct NodeCopy {
     pid: u32,
-    memory: Arc<Memory>,
+    memory: Earlier,
     reason: Silence,
     /// When that connection was last seen to be silent.
     seen: Instant,
@@ -76,14 +85,21 @@ impl Copies {
         };
         let silent: BTreeSet<Silence> =
             sockets::descriptors(std::process::id()).into_iter().filter_map(silence).collect();
+        let copied = |pid| Memory::of(pid).ok().and_then(|memory| memory.copied(LIMIT)).map(Arc::new);
+        for copy in self.nodes.iter_mut().filter(|copy| silent.contains(&copy.reason)) {
+            if let Earlier::Once(first) = &copy.memory {
+                copy.memory =
+                    copied(copy.pid).map_or(Earlier::TooLarge, |second| Earlier::Twice([Arc::clone(first), second]));
+            }
+        }
         let new: Vec<Silence> = silent.difference(&self.silent).copied().collect();
         for &pid in pids.iter().filter(|pid| !new.is_empty() && cancels_requests(**pid)) {
             let clients = sockets::clients(pid);
             if let Some(&reason) = new.iter().find(|(inode, _)| clients.iter().any(|it| it.own_socket == Some(*inode)))
             {
                 self.nodes.retain(|copy| copy.pid != pid);
-                let memory = Memory::of(pid).ok().and_then(|memory| memory.copied(LIMIT)).map(Arc::new);
-                self.nodes.extend(memory.map(|memory| NodeCopy { pid, memory, reason, seen: Instant::now() }));
+                let memory = copied(pid).map_or(Earlier::TooLarge, Earlier::Once);
+                self.nodes.push(NodeCopy { pid, memory, reason, seen: Instant::now() });
             }
         }
         self.nodes.iter_mut().filter(|copy| silent.contains(&copy.reason)).for_each(|copy| copy.seen = Instant::now());
@@ -97,9 +113,7 @@ fn cancels_requests(pid: u32) -> bool {
 }
 
 /// The memory of a node while a connection to it was silent, if that silence lasted until a moment ago.
-pub(super) fn copy_of(pid: u32) -> Option<Arc<Memory>> {
+pub(super) fn copy_of(pid: u32) -> Option<Earlier> {
     let watches: Vec<_> = WATCHES.lock().iter().filter_map(Weak::upgrade).collect();
-    watches
-        .iter()
-        .find_map(|it| it.lock().nodes.iter().find(|copy| copy.pid == pid).map(|copy| Arc::clone(&copy.memory)))
+    watches.iter().find_map(|it| it.lock().nodes.iter().find(|copy| copy.pid == pid).map(|copy| copy.memory.clone()))
 }

@@ -29,7 +29,15 @@ pub(super) fn hang(sampled: &Sampled, failure: &str) -> Hang {
             suspects.push(suspect(node, group));
         }
     }
-    Hang { stopped, deadlock, suspects, ignores_client: nodes.iter().any(|(_, ranked)| ranked.ignores_client) }
+    let cycle = nodes.iter().map(|(_, ranked)| &ranked.deadlock).find(|cycle| !cycle.is_empty());
+    let deadlock_ends = cycle.is_some_and(|cycle| cycle.iter().any(|actor| actor.has_timeout));
+    Hang {
+        stopped,
+        deadlock,
+        deadlock_ends,
+        suspects,
+        ignores_client: nodes.iter().any(|(_, ranked)| ranked.ignores_client),
+    }
 }
 
 fn suspect(node: &str, Group { actor, count, evidence, score, holders }: &Group) -> Suspect {
@@ -52,7 +60,10 @@ fn suspect(node: &str, Group { actor, count, evidence, score, holders }: &Group)
         text += &format!("\n  {what} a {}{does} {path}", holder.kind());
     }
     let locations = holders.iter().chain([actor]).filter_map(Actor::innermost).map(location).collect();
-    Suspect { text, is_strong: *score >= STRONG, locations }
+    let is_blocked = actor.progress == Progress::Spins
+        || actor.is_in_runtime
+        || !actor.has_timeout && actor.wait().is_some_and(|it| it.kind.is_contention());
+    Suspect { text, is_blocked, is_strong: *score >= STRONG, locations }
 }
 
 fn deadlock(cycle: &[Actor]) -> Option<String> {

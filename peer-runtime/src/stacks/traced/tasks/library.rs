@@ -172,8 +172,7 @@ pub(super) fn is_followed(pointer: &Type) -> bool {
 pub(super) fn is_skipped(of: &Type, field: &str) -> bool {
     matches!(
         (of.path.as_str(), field),
-        ("tokio::time::timeout::Timeout", "delay")
-            | ("tokio::runtime::task::core::Stage", "Finished")
+        ("tokio::runtime::task::core::Stage", "Finished")
             | ("futures_util::stream::futures_unordered::task::Task", "next_ready_to_run")
     )
 }

@@ -63,10 +63,17 @@ impl<'a> Walk<'a> {
             self.step(step, address.wrapping_add(*offset), &mut around);
         }
         if let [(_, Step::Function(_, callee)), ..] = steps {
-            let waits = self.waits.split_off(waits);
+            let mut waits = self.waits.split_off(waits);
+            // Beside another wait, a timer is its time-out.
+            let is_timer = |(wait, _): &(Wait, &str)| wait.kind == WaitKind::Timer;
+            let has_timeout = waits.iter().any(is_timer);
+            if matches!(&waits[..], [a, b] if is_timer(a) != is_timer(b) && callee.ends_with("::Timeout")) {
+                waits.retain(|wait| !is_timer(wait));
+            }
             if self.found.len() == found || waits.iter().any(|(wait, _)| wait.kind.is_contention()) {
                 self.add_branch(callee, &waits, is_handler);
             }
+            self.found[found..].iter_mut().for_each(|branch| branch.has_timeout |= has_timeout);
             self.frames.pop();
             self.holds.truncate(holds);
         }
