@@ -92,9 +92,9 @@ pub(crate) const MEMORY_SEEN: Duration = Duration::from_secs(1);
 pub(crate) const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
 /// From the end of a crashed node until its frames have names. Less than [`GONE`], which includes it on another host.
 pub(crate) const NAMES: Duration = Duration::from_secs(8);
-/// How long the origin may read the tasks of all nodes of a failed test.
+/// How long the origin may read the tasks of all nodes of a failed test. It fits into the grace period of an interrupt.
 #[cfg(feature = "stacks")]
-pub(crate) const TASKS: Duration = Duration::from_secs(10);
+pub(crate) const TASKS: Duration = Duration::from_secs(6);
 /// How long a suspect thread or task is watched for progress.
 #[cfg(feature = "stacks")]
 pub(crate) const PROGRESS: Duration = Duration::from_millis(200);

@@ -62,7 +62,7 @@ impl Stacks {
 
     /// Reads the tasks of the nodes, which must still run, and ranks them with the threads. An interrupt leaves less time.
     pub(crate) fn inspect(&self, is_interrupted: bool) {
-        self.0.inspect(if is_interrupted { TASKS / 5 } else { TASKS });
+        self.0.inspect(if is_interrupted { TASKS / 3 } else { TASKS });
     }
 
     /// What may keep the nodes from answering. `failure` is the failure of the test.
