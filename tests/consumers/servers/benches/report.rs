@@ -1,0 +1,66 @@
+//! What the report of a failure costs in cargo's default profile: `cargo bench --profile dev --bench report`.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{env, fs, process};
+
+use peer::prelude::*;
+use servers::queue_client::QueueClient;
+
+const SERVER: &str = env!("CARGO_BIN_EXE_queue");
+
+/// Five nodes with 10,000 tasks and 1 GiB of heap each. One has a deadlock.
+#[peer_test(timetrap = "10m")]
+async fn large() -> peer::Result {
+    let mut clients = Vec::new();
+    for _ in 0..5 {
+        let port = peer::free_port()?;
+        ct_peer!({ exec: SERVER, args: [port], env: [("BUG", "read_then_write")] }).await?;
+        let mut client = QueueClient::connect(format!("http://127.0.0.1:{port}")).await?;
+        client.run("load".to_owned()).await?;
+        clients.push(client);
+    }
+    // The request stays open.
+    let request = Box::leak(Box::new(Box::pin(clients[1].run("reload".to_owned()))));
+    let result = tokio::time::timeout(Duration::from_secs(1), request).await;
+    println!("failure: {}", now());
+    Ok(result.map(drop)?)
+}
+
+#[peer_test(nodes = 2)]
+async fn plain(nodes: Nodes) {
+    println!("failure: {}", now());
+    assert_eq!(nodes.len(), 3);
+}
+
+fn now() -> f64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64()
+}
+
+mod harness {
+    peer::main!();
+
+    /// Runs the test, and prints what this process has used.
+    pub fn run() {
+        let _ = main(); // The test fails.
+        let [status, stat] =
+            ["status", "stat"].map(|name| super::fs::read_to_string(format!("/proc/self/{name}")).unwrap());
+        let ticks: f64 = stat.split(' ').skip(13).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum();
+        println!("reported: {}\ncpu: {}\n{status}", super::now(), ticks / 100.0);
+    }
+}
+
+fn main() {
+    if env::args().any(|argument| argument == "--exact") {
+        return harness::run();
+    }
+    println!("the server has {} MB", fs::metadata(SERVER).unwrap().len() / 1_000_000);
+    for (test, expected) in [("plain", "left: 2"), ("large", "has a deadlock")] {
+        let mut command = process::Command::new(env::current_exe().unwrap());
+        let output = command.args(["--exact", test]).env("RUST_BACKTRACE", "0").output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(expected) && !text.contains("cut short"), "{text}");
+        let value = |name| text.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse::<f64>().unwrap();
+        let (took, cpu, peak) = (value("reported:") - value("failure:"), value("cpu:"), value("VmHWM:") / 1024.0);
+        println!("{test}: {took:.2} s from the failure to the report, {cpu:.2} s of CPU, at most {peak:.0} MiB");
+    }
+}

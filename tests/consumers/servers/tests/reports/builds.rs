@@ -1,0 +1,62 @@
+//! One program under different settings of the compiler and the linker.
+
+use std::env::var;
+use std::path::Path;
+use std::process::Command;
+
+use peer::prelude::*;
+
+use crate::report::Report;
+
+#[peer_test]
+#[ignore = "fails; run by `reports_hold_in_other_builds`"]
+async fn run() -> peer::Result {
+    for case in ["healthy", &var("CASE")?] {
+        ct_peer!({ program: var("BANK")?, args: [case], ready: Ready::Line("open") }).await?;
+    }
+    Ok(tokio::time::timeout(Duration::from_millis(300), std::future::pending()).await?)
+}
+
+/// Builds the example with these flags. The result runs one of its cases.
+fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
+    let mut cargo = Command::new(env!("CARGO"));
+    let output =
+        cargo.args(["rustc", "--locked", "--example", "bank", "--"]).args(flags.split_whitespace()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    println!("built with `{flags}`");
+    let bank = Path::new(env!("CARGO_BIN_EXE_shop")).with_file_name("examples/bank");
+    move |case, backtrace| {
+        Report::with(module_path!(), &[("BANK", bank.to_str().unwrap()), ("CASE", case), ("RUST_BACKTRACE", backtrace)])
+    }
+}
+
+/// All builds write the same file, so they are one test.
+#[test]
+fn reports_hold_in_other_builds() {
+    for flags in [
+        "-Clink-arg=-Wl,--compress-debug-sections=zlib",
+        "-Copt-level=3 -Cdwarf-version=5",
+        concat!(
+            "-Csymbol-mangling-version=v0 -Crelocation-model=static --remap-path-prefix=",
+            env!("CARGO_MANIFEST_DIR"),
+            "=/bank"
+        ),
+    ] {
+        built(flags)("tasks", "0").blames("has a deadlock: its tasks", "transfer");
+    }
+
+    let report = built("-Cdebuginfo=line-tables-only");
+    report("threads", "0").blames("has a deadlock: its threads", "book");
+    report("tasks", "0").says("async tasks are missing: build the program with `debug = true`");
+
+    let names = built("-Cstrip=debuginfo")("threads", "0");
+    names.says("its threads wait for each other\n  at `bank::book` in `Mutex::lock`");
+    names.says("source lines are missing");
+    built("-Cstrip=symbols")("threads", "0").says("`strip = false`");
+
+    let report = built("");
+    report("main", "0").blames("has a deadlock: a task waits for itself", "journal");
+    report("many", "0").says("the list of tasks is cut short");
+    report("panic", "1").blames("overflow when adding duration", "overflow");
+    report("panic", "0").says("help: set `RUST_BACKTRACE=1`");
+}

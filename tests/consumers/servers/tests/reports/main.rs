@@ -1,0 +1,8 @@
+//! Tests that fail against real servers, and how their reports begin. The expected causes are model-labelled.
+
+mod bugs;
+mod builds;
+mod clients;
+mod innocent;
+mod ranking;
+mod report;

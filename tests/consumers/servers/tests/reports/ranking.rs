@@ -1,0 +1,169 @@
+//! Which evidence heads a report if there is much of it, or little.
+
+use peer::prelude::*;
+
+use crate::clients::{IMPATIENT, PATIENT, Server};
+use crate::report::Report;
+
+macro_rules! case {
+    ($name:ident, $run:expr, $check:expr) => {
+        mod $name {
+            use super::*;
+
+            #[peer_test]
+            #[ignore = "fails; run by `holds`"]
+            async fn run() -> peer::Result {
+                $run.await
+            }
+
+            #[test]
+            fn holds() {
+                $check(Report::of(module_path!()));
+            }
+        }
+    };
+}
+
+/// Starts servers of which one has survived a panic some time ago.
+async fn after_panic(bug: &str) -> peer::Result<u16> {
+    let port = Server::Store.start(bug).await?;
+    Server::Store.request(port, "metrics", PATIENT).await?;
+    servers::work(1500).await;
+    Ok(port)
+}
+
+/// Fails without a word about the time-out.
+async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result {
+    assert!(server.request(server.start(bug).await?, operation, IMPATIENT).await.is_ok());
+    Ok(())
+}
+
+case!(an_old_panic_is_a_note, async { after_panic("").await.and(Err("a wrong value".into())) }, |report: Report| {
+    assert_eq!(report.first_block(), "");
+    report.says("s before the failure)");
+});
+
+case!(weak_evidence_is_a_candidate, async { after_panic("").await.and(Err("timed out".into())) }, |report: Report| {
+    assert!(report.first_block().starts_with("the cause is unknown; candidates:\n"));
+    assert!(report.first_block().contains("no metrics"));
+});
+
+case!(
+    a_hang_outranks_an_old_panic,
+    async { Server::Store.request(after_panic("lost_reply").await?, "sync", IMPATIENT).await },
+    |report: Report| report.blames("does not read", "lost_reply")
+);
+
+case!(a_deadlock_heads_any_failure, hides_error(Server::Queue, "read_then_write", "reload"), |report: Report| {
+    report.blames("has a deadlock", "read_then_write");
+});
+
+case!(a_client_that_left_shows_the_wait, hides_error(Server::Shop, "busy_loop", "pages"), |report: Report| {
+    report.blames("spins", "busy_loop");
+});
+
+// A slow request that was answered would look the same.
+case!(an_ended_request_is_a_note, hides_error(Server::Shop, "forgotten_notify", "reserve"), |report: Report| {
+    assert_eq!(report.first_block(), "");
+    report.says("has not answered a request");
+});
+
+#[remote]
+async fn await_a_row() {
+    tokio::sync::Notify::new().notified().await; // <- await_a_row
+}
+
+async fn call_beside_a_pool() -> peer::Result {
+    let port = peer::free_port()?;
+    ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: [port], ready: Ready::Tcp(port) }).await?;
+    Ok(ct_peer!().await?.call(await_a_row, ()).timeout(IMPATIENT).await?)
+}
+
+case!(an_idle_pool_is_no_cause, call_beside_a_pool(), |report: Report| {
+    report.blames("still runs", "await_a_row");
+    assert!(!report.first_block().contains("candidates"));
+});
+
+/// Debug information is read from a mapping of the executable.
+#[peer_test]
+async fn a_passing_test_does_not_map_its_server() -> peer::Result {
+    let port = Server::Store.start("").await?;
+    Server::Store.request(port, "sync", PATIENT).await?;
+    assert!(!std::fs::read_to_string("/proc/self/maps")?.contains(env!("CARGO_BIN_EXE_store")));
+    Ok(())
+}
+
+#[remote]
+async fn lock_twice_in_a_task() {
+    static ROWS: tokio::sync::Mutex<u64> = tokio::sync::Mutex::const_new(0);
+    tokio::spawn(async {
+        let rows = ROWS.lock().await;
+        *ROWS.lock().await += *rows; // <- lock_twice_in_a_task
+    });
+}
+
+mod a_timetrap_shows_the_tasks_of_a_node {
+    use super::*;
+
+    #[peer_test(nodes = 2, timetrap = "2s")]
+    #[ignore = "fails; run by `holds`"]
+    async fn run(nodes: Nodes) -> peer::Result {
+        nodes[1].call(lock_twice_in_a_task, ()).await?;
+        std::future::pending().await
+    }
+
+    #[test]
+    fn holds() {
+        Report::of(module_path!()).blames("has a deadlock", "lock_twice_in_a_task");
+    }
+}
+
+#[remote]
+async fn poll_in_a_task() {
+    tokio::spawn(async {
+        loop {
+            std::thread::park_timeout(Duration::from_millis(10)); // <- poll_in_a_task
+        }
+    });
+}
+
+async fn time_out_beside_a_loop() -> peer::Result {
+    ct_peer!().await?;
+    ct_peer!().await?.cast(poll_in_a_task, ());
+    Ok(tokio::time::timeout(IMPATIENT, std::future::pending()).await?)
+}
+
+case!(a_task_that_never_yields_blocks, time_out_beside_a_loop(), |report: Report| {
+    report.blames("blocks its async runtime", "poll_in_a_task");
+});
+
+/// Starts a task that backs off from a lock, and a server that only writes. Returns its port.
+#[remote]
+async fn look_stuck() -> peer::Result<u16> {
+    static ROWS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let port = listener.local_addr()?.port();
+    tokio::spawn(async { (ROWS.lock().await, tokio::time::timeout(PATIENT, ROWS.lock()).await) });
+    tokio::spawn(async move { (listener.accept().await, servers::work(3_600_000).await) });
+    Ok(port)
+}
+
+async fn assertion_beside_intended_waits() -> peer::Result {
+    let port = ct_peer!().await?.call(look_stuck, ()).await?;
+    let _subscriber = std::net::TcpStream::connect(("127.0.0.1", port))?;
+    servers::work(300).await;
+    Err("a wrong value")?
+}
+
+case!(intended_waits_are_no_cause, assertion_beside_intended_waits(), |report: Report| {
+    assert_eq!(report.first_block(), "");
+    report.says("perhaps unrelated");
+});
+
+async fn hang_after_a_tool() -> peer::Result {
+    let port = Server::Queue.start("leaked_permit").await?;
+    ct_peer!({ program: "true" }).await?;
+    Server::Queue.request(port, "query", IMPATIENT).await
+}
+
+case!(a_finished_tool_is_no_cause, hang_after_a_tool(), |report: Report| report.blames("semaphore", "leaked_permit"));
