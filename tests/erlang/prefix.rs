@@ -32,12 +32,19 @@ async fn erl_runs_behind_ssh() -> peer::Result {
     // The server runs on the pipes of its client, and has no port.
     let server = format!("{} -i -f /dev/null -h {key} -oStrictModes=no -oAuthorizedKeysFile={key}.pub", sshd.display());
     let trust = "IdentitiesOnly yes\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nBatchMode yes";
+    let master = peer::priv_dir()?.join("m");
+    let trust = format!("{trust}\nControlMaster auto\nControlPath {}", master.display());
     fs::write(&config, format!("ProxyCommand {server}\nIdentityFile {key}\n{trust}\n"))?;
     let cluster = erlang::node().start().await?;
     let erl = format!("ERL_EPMD_PORT={} {} -start_epmd false", cluster.epmd_port(), erl.display());
     let options = || StartOptions::new().exec(("ssh", ["-F", config.to_str().unwrap(), "another_host", &erl]));
 
-    let plain = ct_peer!(options().erlang(Erlang::new())).await?;
+    let plain = ct_peer!(options().erlang(Erlang::new()).args(["a b; {c,d}"])).await?;
+    assert_eq!(plain.eval::<Vec<String>>("init:get_plain_arguments()").await?, ["a b; {c,d}"]);
+    assert!(!master.exists());
+    let broken = Erlang::new().flags(["-setcookie", cluster.cookie()]).app("no_such_app");
+    let error = ct_peer!(options().erlang(broken)).await.unwrap_err().to_string();
+    assert!(error.contains("-setcookie ..") && !error.contains(cluster.cookie()), "{error}");
     assert!(plain.eval::<bool>(r#"is_list(os:getenv("SSH_CONNECTION")) andalso not is_alive()"#).await?);
     let named = options().host("localhost").erlang(Erlang::new().distributed().flags(["-setcookie", cluster.cookie()]));
     let named = ct_peer!(named).await?;

@@ -8,6 +8,7 @@ use peer::prelude::*;
 
 use crate::installed::installed;
 use crate::origin::CONNECTIONS;
+use crate::sockets::listeners;
 use crate::support::says;
 
 /// Writes a project, and runs `tool release` in it.
@@ -43,10 +44,15 @@ async fn shop(options: &str) -> peer::Result<Erlang> {
         ("mix.exs", &*project),
         ("lib/shop.ex", application),
         ("config/runtime.exs", runtime),
-        ("rel/env.sh.eex", "export TEA=green CUP=small ELIXIR_ERL_OPTIONS='+A 3'\necho sourced\n"),
+        (
+            "rel/env.sh.eex",
+            "export ERL_CRASH_DUMP=/dev/null TEA=green CUP=small ELIXIR_ERL_OPTIONS='+A 3'\necho sourced\n",
+        ),
         (
             "rel/vm.args.eex",
-            "# it's a comment\n+P 2048 +S 2:2\n-sname fixed -setcookie fixed\n-shop motto '\"a #1 tea\"'\n-shop owner \\'Ann\\'\n",
+            "# it's a comment\n+P 2048 +S 2:2\n-sname fixed -setcookie fixed\n\
+            -env ERL_CRASH_DUMP /dev/null -kernel inet_dist_use_interface {127,0,0,9}\n\
+            -shop motto '\"a #1 tea\"'\n-shop owner \\'Ann\\'\n",
         ),
     ];
     Ok(Erlang::new().release(build(installed("mix", "elixir"), &files).await?.join("_build/prod/rel/shop")))
@@ -64,17 +70,20 @@ async fn a_mix_release_boots_with_its_configuration_or_fails() -> peer::Result {
             env.to_string(),
             r#"[{motto,"a #1 tea"},{owner,'Ann'},{runtime,[<<"shop">>,<<"0.1.0">>,<<"green">>,<<"large">>]}]"#
         );
+        assert!(listeners(node.os_pid().unwrap()).iter().all(|at| at.ip().to_string() == "127.0.0.1"));
         assert!(node.node().starts_with(node.name()));
         node.stop().await?;
         for erlang in [shop.clone(), shop.clone().elixir()] {
             let error = ct_peer!({ erlang: erlang, connection: connection, env: [("BROKEN", "1")] }).await.unwrap_err();
             assert!(error.is_boot_failed() && !error.to_string().contains("`elixir` did not"), "{error}");
-            says(error, &["application_start_failure,shop"]);
+            says(error, &["application_start_failure,shop", "(crash dump: "]);
         }
     }
-    let node = ct_peer!({ erlang: shop.elixir().flags(["+S", "3:3", "-shop", "motto", "mine"]) }).await?;
+    let env = [("ELIXIR_ERL_OPTIONS", "+A 5")];
+    let node = ct_peer!({ erlang: shop.elixir().flags(["+S", "3:3", "-shop", "motto", "mine"]), env: env }).await?;
     assert_eq!(node.eval::<u8>("System.schedulers()").await?, 3);
     assert_eq!(node.eval::<String>("Application.get_env(:shop, :motto)").await?, "mine");
+    assert_eq!(node.eval::<u8>(":erlang.system_info(:thread_pool_size)").await?, 5);
     says(node.eval::<String>(":code.which(Enum)").await?, &["rel/shop/lib/elixir"]);
     Ok(())
 }

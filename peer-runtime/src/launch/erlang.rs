@@ -1,7 +1,8 @@
 //! The command line of a node of Erlang.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::program::program_of;
@@ -13,7 +14,7 @@ use crate::process::{Output, SpawnRequest};
 mod release;
 mod variables;
 
-pub(crate) use release::Release;
+pub(crate) use release::{REPLACED_KEYS, Release};
 pub(crate) use variables::{set_defaults, variable};
 
 /// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
@@ -42,9 +43,22 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
     }
+    if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
+        if options.post_process_args.is_none() {
+            // `ssh` joins its arguments for a shell.
+            args[ssh.args.len()..].iter_mut().for_each(|arg| *arg = quoted(arg));
+        }
+        // A connection that others share would end with this peer.
+        args.insert(0, "-oControlMaster=no".into());
+    }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
     Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output })
+}
+
+/// One word for a shell. The spawn refuses a NUL byte.
+fn quoted(word: &OsStr) -> OsString {
+    shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
 }
 
 /// The program such as `ssh` that starts the node on another machine.
@@ -150,7 +164,7 @@ pub(crate) fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Ite
         args.splice(at + 2..at + 2, flags);
     } else if let Some(line) = args.iter_mut().find(|arg| arg.to_string_lossy().contains(JOINED)) {
         // `post_process_args` has joined the arguments for a shell.
-        let quoted = flags.filter_map(|flag| Some(format!(" {}", shlex::try_quote(&flag.to_string_lossy()).ok()?)));
+        let quoted = flags.map(|flag| format!(" {}", quoted(&flag).display()));
         *line = line.to_string_lossy().replacen(JOINED, &format!("{JOINED}{}", quoted.collect::<String>()), 1).into();
     } else {
         args.extend(flags);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::dist::{Member, Node};
 use crate::error::{Error, ErrorKind};
+use crate::sanitize;
 
 /// A peer that is a node of Erlang or Elixir. Needs the feature `erlang`, and an installed Erlang from OTP 25 on.
 ///
@@ -212,7 +213,7 @@ impl fmt::Display for Erlang {
             ("release", path(release)),
             ("pa", list(format!("{code_paths:?}"), code_paths.is_empty())),
             ("app", list(format!("{apps:?}"), apps.is_empty())),
-            ("flags", list(format!("{flags:?}"), flags.is_empty())),
+            ("flags", list(sanitize::without_cookies(&format!("{flags:?}")), flags.is_empty())),
         ];
         set.into_iter()
             .filter_map(|(name, value)| Some((name, value?)))

@@ -29,6 +29,16 @@ const REPLACED: [&str; 15] = [
     "-user",
 ];
 
+/// The kernel parameters and variables in `vm.args` and `env.sh` that do not apply, for the same reason.
+pub(crate) const REPLACED_KEYS: [&str; 6] = [
+    "inet_dist_listen_min",
+    "inet_dist_listen_max",
+    "inet_dist_use_interface",
+    "erl_epmd_node_listen_port",
+    "ERL_EPMD_PORT",
+    "ERL_CRASH_DUMP",
+];
+
 pub(crate) struct Release {
     root: PathBuf,
     name: String,
@@ -127,14 +137,20 @@ impl Release {
         }
         let mut all = flags::expand(all)?;
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
+        let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
+        all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
         // Of two values for a parameter of an application, `erl` may take the first.
         let applications = self.applications();
         for Flag { name, values } in &mut all {
             if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {
                 let keys =
                     || given.iter().filter(|flag| flag.name == *name).flat_map(|flag| flag.values.iter().step_by(2));
-                *values =
-                    values.chunks(2).filter(|pair| !keys().any(|key| *key == pair[0])).flatten().cloned().collect();
+                *values = values
+                    .chunks(2)
+                    .filter(|pair| !is_replaced(pair) && !keys().any(|key| *key == pair[0]))
+                    .flatten()
+                    .cloned()
+                    .collect();
             }
         }
         Ok(flags::write(&all))

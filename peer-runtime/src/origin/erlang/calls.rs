@@ -44,7 +44,7 @@ pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: Str
 async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
     #[derive(serde::Deserialize)]
     struct Applications {
-        started: Vec<(Atom, Term)>,
+        running: Vec<(Atom, Term)>,
     }
     let erlang = shared.options.erlang.as_ref()?;
     // `wait_boot` limits the whole start.
@@ -56,8 +56,8 @@ async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
         CallAnswer::Refused(..) => None,
         _ => return None,
     };
-    if let Some(Applications { started }) = info
-        && let Some(app) = shared.erlang.booted.iter().find(|app| !started.iter().any(|(name, _)| name == *app))
+    if let Some(Applications { running }) = info
+        && let Some(app) = shared.erlang.booted.iter().find(|app| !running.iter().any(|(name, _)| name == *app))
     {
         return Some(Err(format!("the application `{app}` of the release did not start")));
     }

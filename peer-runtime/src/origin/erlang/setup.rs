@@ -64,11 +64,19 @@ impl Setup<'_> {
         let (script, mut script_flags) = (release.file("env.sh"), Vec::new());
         let exported = if script.exists() { tools::exported(&script, self.request).await? } else { Vec::new() };
         for (name, value) in exported {
-            if flags::VARIABLES.contains(&&*name) || name == "ELIXIR_ERL_OPTIONS" {
+            if self.has_variable(&name) || launch::REPLACED_KEYS.contains(&&*name) {
+                continue;
+            }
+            if flags::VARIABLES.contains(&&*name) {
                 script_flags.extend(flags::parse(&value.to_string_lossy(), &name)?);
-            } else if !self.has_variable(&name) {
+            } else {
                 self.set(&name, value);
             }
+        }
+        // The script `elixir` reads this one, and `erl` does not.
+        const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
+        if let Some(value) = variable(&self.request.env, ELIXIR).filter(|_| script.exists()) {
+            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
         }
         let given = launch::given_flags(&self.request.args, &self.options.env);
         let vm_args = release.vm_args(script_flags, &given, &self.request.env)?;

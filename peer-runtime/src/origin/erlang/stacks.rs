@@ -26,6 +26,8 @@ const CALLS: &str = "
 
 /// The most calls that are described, and the most processes for each.
 const SHOWN: usize = 8;
+/// The most monitors of one process that are inspected.
+const INSPECTED: usize = 200;
 
 /// Modules that only carry a call, or wait for its answer.
 const PLUMBING: [&str; 15] = [
@@ -150,6 +152,20 @@ impl Inspector<'_> {
         }
     }
 
+    /// At most `count` of the processes that one monitors. Those that wait for an answer themselves come first.
+    async fn most_suspect(&self, waiter: &Info, count: usize) -> Vec<(Pid, Option<Info>)> {
+        let mut others = Vec::new();
+        for (_, item) in waiter.monitors.iter().take(INSPECTED) {
+            if let Some(pid) = self.monitored(item).await {
+                let info = self.info(&pid).await;
+                others.push((pid, info));
+            }
+        }
+        others.sort_by_key(|(_, info)| !info.as_ref().is_some_and(Info::is_calling));
+        others.truncate(count);
+        others
+    }
+
     /// Describes the process of a call, and follows its monitors.
     async fn chain(&self, first: Pid) -> Option<String> {
         let info = self.info(&first).await?;
@@ -162,13 +178,14 @@ impl Inspector<'_> {
             let is_certain = info.is_calling() && info.monitors.len() == 1;
             is_chain &= is_certain;
             let verb = if is_certain { "waits for" } else { "monitors" };
-            for (_, item) in info.monitors.iter().take(SHOWN.saturating_sub(seen.len())) {
-                let Some(pid) = self.monitored(item).await else { continue };
+            let others = self.most_suspect(&info, SHOWN.saturating_sub(seen.len())).await;
+            let omitted = info.monitors.len() - others.len();
+            for (pid, info) in others {
                 if let Some((_, name)) = seen.iter().find(|(known, _)| *known == pid) {
                     text += &format!("\n  {waiter} {verb} {name}{}", if is_chain { ": a deadlock" } else { "" });
                     continue;
                 }
-                let Some(info) = self.info(&pid).await else {
+                let Some(info) = info else {
                     text += &format!("\n  {waiter} {verb} {pid}, whose stack is unknown");
                     continue;
                 };
@@ -182,6 +199,9 @@ impl Inspector<'_> {
                 if info.is_calling() {
                     left.push_back((name, info));
                 }
+            }
+            if omitted > 0 {
+                text += &format!("\n  {waiter} has {omitted} more monitors");
             }
         }
         Some(text)
