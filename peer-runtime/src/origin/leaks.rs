@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::shared::PeerShared;
 use crate::leak::Leak;
 use crate::owner::PeerEvent;
+use crate::sanitize;
 use crate::timeouts::{Deadline, GONE};
 use crate::wire::keeper::LeakedProcess;
 
@@ -50,6 +51,7 @@ pub(crate) async fn remove_host(shared: Arc<PeerShared>) {
 }
 
 fn report(shared: &PeerShared, text: String) {
+    let text = sanitize::without_cookies(&text);
     shared.note(&text);
     shared.event(PeerEvent::Leaked(Leak { node: shared.name.to_string(), text }));
 }
