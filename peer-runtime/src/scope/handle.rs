@@ -274,9 +274,12 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        // A control connection may have closed a moment ago.
-        io_thread::arrived().await;
-        for peer in self.0.peers.linked() {
+        let running: Vec<_> = self.0.peers.linked();
+        if !running.is_empty() {
+            // A control connection may have closed a moment ago.
+            io_thread::run(io_thread::arrived()).await;
+        }
+        for peer in running {
             // Records the time of those that are ending already.
             let _ = peer.is_exiting();
         }
