@@ -24,9 +24,14 @@ fn files_are_kept_as_they_were_at_the_failure() {
     assert_eq!(text(file(".rows #1?")["source"].as_str().unwrap()), "at the shutdown");
     let log = copy("server.log");
     assert!(log.len() == 16 << 20 && log.ends_with("the last line\n"));
-    for (name, why) in
-        [("server.log", "only the last"), ("table", "too large"), ("admin.sock", "socket"), ("link", "a link")]
-    {
+    for (name, why) in [
+        ("server.log", "only the last"),
+        ("table", "too large"),
+        (".env", "secret"),
+        ("tls.pem", "secret"),
+        ("admin.sock", "socket"),
+        ("link", "a link"),
+    ] {
         says(&file(name)["note"], &[why]);
     }
     assert_eq!(entry(&summary, "input"), None);
@@ -122,4 +127,26 @@ fn text_of_users_is_no_workflow_command() {
         says(text(folder.path("summary.md")), &["**failed**: `` ", "`Vec<u8>` *a* ##[error]b ``\n"]);
         remove_kept(&bundles::<1>(&folder)[0].1);
     }
+}
+
+#[test]
+fn a_test_that_exits_the_process_leaves_a_bundle() {
+    for target in BOTH {
+        let folder = Folder::new();
+        let ran = run(&mut dumping(suite(target, &["--ignored", "--exact", "hanging::exits"]), &folder)).failed();
+        let [(bundle, summary)] = bundles(&folder);
+        ran.says(&[bundle.to_str().unwrap()]);
+        assert_eq!(summary["nodes"][0]["state"], "running");
+        says(text(folder.path("summary.md")), &["**failed**", "called std::process::exit"]);
+    }
+}
+
+#[test]
+fn a_location_in_an_installed_program_shows_no_source_of_the_workspace() {
+    let folder = Folder::new();
+    run(&mut dumping(suite(BOTH[0], &["an_installed_program"]), &folder)).failed();
+    let [(bundle, summary)] = bundles(&folder);
+    says(&summary["cause"], &["src/lib.rs:1:1"]);
+    says(text(bundle.join("timeline.jsonl")), &[r#""kind":"panic""#]);
+    assert!(!summary["sources"].to_string().contains("src/lib.rs"), "{summary:#}");
 }

@@ -33,3 +33,10 @@ fn skips_of_inits_and_ranks_fail_on_request() {
 fn an_ignored_test_is_no_skip() {
     run(suite("suite_main", &["cases::skips_itself"]).env("PEER_FAIL_ON_SKIP", "1")).passed().says(&["1 ignored"]);
 }
+
+#[test]
+fn with_fail_fast_no_test_starts_after_a_failure() {
+    let arguments = ["--ignored", "--test-threads=1", "fails_by_assertion", "fails_at_question_mark"];
+    run(&mut suite("suite_main", &arguments)).failed().says(&["2 failed"]);
+    run(suite("suite_main", &arguments).arg("--fail-fast")).failed().says(&["0 passed; 1 failed"]);
+}

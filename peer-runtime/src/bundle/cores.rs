@@ -78,13 +78,15 @@ pub(super) fn is_core(head: &[u8]) -> bool {
 
 /// Nodes may share a directory, and the name of the file may lack the process id. The note `NT_PRPSINFO` has it.
 fn is_core_of(path: &Path, pid: u32) -> bool {
-    let mut head = Vec::new();
     let note = [&libc::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
     // In the note, 24 bytes of state, flags and owner precede the id.
     let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
-    File::open(path).and_then(|file| file.take(HEAD).read_to_end(&mut head)).is_ok()
-        && is_core(&head)
-        && head.windows(note.len() + 24 + size_of::<u32>()).any(is_it)
+    let head = |bytes| {
+        let mut head = Vec::new();
+        File::open(path).and_then(|file| file.take(bytes).read_to_end(&mut head)).map(|_| head).unwrap_or_default()
+    };
+    is_core(&head(size_of::<libc::Elf64_Ehdr>() as u64))
+        && head(HEAD).windows(note.len() + 24 + size_of::<u32>()).any(is_it)
 }
 
 fn installed(program: &Path) -> PathBuf {

@@ -1,25 +1,47 @@
 //! Copies the logs and the data of nodes when an attempt fails, before cleanup changes them.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{cores, run};
 use crate::origin::Footprint;
 use crate::state::PeerState;
-use crate::timeouts::{self, COPY_FILES, Deadline};
+use crate::timeouts::{self, COPY_FILES, Deadline, FILE_TIME};
 
 /// The most bytes of one file, and of all files.
 const FILE_BYTES: u64 = 16 << 20;
 const ALL_BYTES: u64 = 64 << 20;
+/// Once the bundles of a run have this many bytes of files, each further one gets [`LEAST_BYTES`].
+const RUN_BYTES: u64 = 1 << 30;
+const LEAST_BYTES: u64 = 1 << 20;
+/// The file of a run in which each attempt notes how many bytes it has copied.
+const LEDGER: &str = "copied-bytes.txt";
+/// The free space that copies leave for reports.
+const RESERVE: u64 = 32 << 20;
+/// Files and directories that usually hold credentials. Those of an Erlang release have variables of the job filled in.
+const SECRETS: [&str; 12] = [
+    ".aws",
+    ".docker",
+    ".env",
+    ".erlang.cookie",
+    ".git",
+    ".kube",
+    ".netrc",
+    ".pgpass",
+    ".ssh",
+    "kubeconfig",
+    "peer_vm.args",
+    "sys.config",
+];
 /// The most files that are copied, and the most directory entries that are listed.
 const COPIED: usize = 1_000;
 const LISTED: usize = 10_000;
 /// A file is text if this many first bytes contain no NUL.
-const HEAD: u64 = 512;
+const HEAD: u64 = 16 << 10;
 
 /// The files of an attempt. The copies wait in a hidden directory of the run until the bundle is written.
 #[derive(Default)]
@@ -54,9 +76,6 @@ impl Files {
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
         let mut found = files.walk(own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect());
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
-        // A node may have inherited the log of the whole run.
-        known
-            .extend([1, 2].iter().flat_map(|fd| fs::metadata(format!("/proc/self/fd/{fd}"))).map(|log| identity(&log)));
         for node in nodes {
             match node.pid {
                 Some(pid) => found.extend(written_by(node, pid).filter(|file| known.insert(identity(&file.metadata)))),
@@ -79,6 +98,7 @@ impl Files {
                 listed += 1;
                 let (source, path) = (entry.path(), format!("{path}/{}", encoded(&entry.file_name())));
                 match entry.metadata() {
+                    _ if is_secret(&source) => self.leave_out(source, 0, "may hold a secret"),
                     Ok(metadata) if metadata.is_dir() => folders.push_back((source, path)),
                     Ok(metadata) if metadata.is_file() => {
                         found.push(Found { readable: source.clone(), source, path, metadata })
@@ -103,15 +123,22 @@ impl Files {
 
     /// Copies logs first, and small files before large ones. Large logs share the room equally.
     fn copy_all(&mut self, mut found: Vec<Found>) {
+        if found.is_empty() {
+            return;
+        }
+        for file in take_excess(&mut found) {
+            self.leave_out(file.source, file.metadata.len(), format!("a bundle has at most {COPIED} files"));
+        }
         found.sort_by_cached_key(|file| (!is_log(&file.source), file.metadata.len()));
         let logs = found.iter().filter(|file| is_log(&file.source)).count();
-        let (deadline, mut room) = (Deadline::after(COPY_FILES), ALL_BYTES);
+        // Without a directory there is no bundle, and the report says why.
+        let Ok(run) = run::create() else { return };
+        let budget = budget(&run);
+        let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
         for (number, file) in found.into_iter().enumerate() {
             // One share stays for the other files.
             let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
-            let copied = if number >= COPIED {
-                Err(io::Error::other(format!("a bundle has at most {COPIED} files")))
-            } else if deadline.left().is_zero() {
+            let copied = if deadline.left().is_zero() {
                 Err(io::Error::other(format!("copying took more than {}", timeouts::display(COPY_FILES))))
             } else {
                 self.copy_one(&file, limit)
@@ -125,19 +152,22 @@ impl Files {
                 Err(why) => self.leave_out(source, bytes, why),
             }
         }
+        // After an error, later bundles only get more room.
+        let ledger = File::options().append(true).create(true).open(run.join(LEDGER));
+        let _ = ledger.and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
     }
 
     /// Copies at most `limit` bytes. Returns a note if that is only a part.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
-        if file.source.ends_with(".erlang.cookie") {
-            return Err(io::Error::other("a secret"));
-        }
         let mut from = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(&file.readable)?;
         let (mut head, bytes) = (Vec::new(), file.metadata.len());
-        from.by_ref().take(HEAD).read_to_end(&mut head)?;
+        (&from).take(HEAD).read_to_end(&mut head)?;
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
             return Err(io::Error::other(format!("a core file; with {}=1 it is in `cores`", cores::COPY)));
+        }
+        if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
+            return Err(io::Error::other("may hold a secret"));
         }
         let (start, note) = match bytes.saturating_sub(limit) {
             0 => (0, None),
@@ -177,6 +207,35 @@ impl Drop for Files {
     }
 }
 
+/// How many bytes an attempt may copy.
+fn budget(run: &Path) -> u64 {
+    let copied: u64 =
+        fs::read_to_string(run.join(LEDGER)).unwrap_or_default().lines().flat_map(str::parse::<u64>).sum();
+    let free = rustix::fs::statvfs(run).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    RUN_BYTES.saturating_sub(copied).clamp(LEAST_BYTES, ALL_BYTES).min(free.saturating_sub(RESERVE))
+}
+
+/// Removes the files beyond [`COPIED`]: the oldest of the longest series, whose names differ only in their digits.
+fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
+    found.sort_by_key(|file| std::cmp::Reverse(file.metadata.modified().ok()));
+    let mut series = HashMap::new();
+    let mut ranked = Vec::new();
+    for file in found.drain(..) {
+        let (folder, name) = file.path.rsplit_once('/').unwrap_or_default();
+        let rank = series.entry((folder.to_owned(), name.replace(char::is_numeric, ""))).or_insert(0);
+        *rank += 1;
+        ranked.push(((*rank, !is_log(&file.source)), file));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    found.extend(ranked.into_iter().map(|(_, file)| file));
+    found.split_off(COPIED.min(found.len()))
+}
+
+fn is_secret(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    SECRETS.contains(&&*name) || name.starts_with(".env.") || name.ends_with(".runtime.config")
+}
+
 fn identity(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
@@ -187,8 +246,13 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().filter(move |_| is_up).flatten().flatten();
     // The permissions of such a link show how the file was opened.
     let open = open.filter(|fd| fd.metadata().is_ok_and(|link| link.mode() & libc::S_IWUSR != 0));
+    let open = open.filter(|fd| !node.shares_output || fd.file_name() != "1" && fd.file_name() != "2");
     let open = open.filter_map(|fd| Some((fs::read_link(fd.path()).ok()?, fd.path())));
-    let named = node.named.iter().filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
+    // The test may have written an input just before the start.
+    let is_output = |path: &&PathBuf| {
+        is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)
+    };
+    let named = node.named.iter().filter(is_output).filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
     open.chain(named).filter_map(|(source, readable)| {
         let metadata = fs::metadata(&readable).ok()?;
         let text = source.to_string_lossy();
@@ -220,4 +284,18 @@ fn encoded(name: &OsStr) -> String {
         text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_with_many_copies_gets_less_room() {
+        let run = run::fresh(&std::env::temp_dir(), "peer-budget").unwrap();
+        assert_eq!(budget(&run), ALL_BYTES);
+        fs::write(run.join(LEDGER), format!("{ALL_BYTES}\n").repeat(16)).unwrap();
+        assert_eq!(budget(&run), LEAST_BYTES);
+        fs::remove_dir_all(run).unwrap();
+    }
 }

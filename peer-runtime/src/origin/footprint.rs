@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
 
 use super::shared::PeerShared;
+use crate::cargo;
+use crate::name;
 use crate::options::EnvValue;
 use crate::state::PeerState;
 use crate::timeouts::FILE_TIME;
@@ -18,6 +20,10 @@ pub(crate) struct Footprint {
     /// No file that it wrote is older.
     pub(crate) since: SystemTime,
     pub(crate) program: PathBuf,
+    /// Whether it was built with this executable, and so from the sources of the workspace.
+    pub(crate) is_of_workspace: bool,
+    /// Whether its standard descriptors may be those of the origin.
+    pub(crate) shares_output: bool,
     /// Its working directory at the start.
     pub(crate) directory: PathBuf,
     /// Its arguments and variables, read as paths.
@@ -33,9 +39,12 @@ impl Footprint {
             EnvValue::Remove => None,
         });
         let words = shared.command_line.iter().skip(1).chain(values).filter_map(|word| word.to_str());
+        let is_built = |path: PathBuf| path == name::own_path() || cargo::profile_dir(&path).is_some();
         Self {
             name: shared.name.to_string(),
             pid: (shared.process.is_here() && shared.check_here("").is_ok()).then(|| shared.os_pid()),
+            is_of_workspace: shared.command_line.iter().map(PathBuf::from).filter(|path| path.is_file()).any(is_built),
+            shares_output: !shared.options.relays_console(),
             state,
             at,
             since: SystemTime::now() - shared.since.elapsed() - FILE_TIME,

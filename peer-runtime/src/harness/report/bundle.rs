@@ -13,8 +13,10 @@ use super::render::palette::Palette;
 use super::render::result::{Rendered, skip_reason};
 use super::{json, plain};
 use crate::bundle::{self, Bundle, Core, github, index};
+use crate::harness::declare::BodyError;
 use crate::harness::event::Finished;
-use crate::harness::outcome::AttemptOutcome;
+use crate::harness::outcome::{AttemptOutcome, Fault, Peers, Verdict};
+use crate::harness::running;
 use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
 use crate::setting;
@@ -53,6 +55,28 @@ impl Bundles {
             plain::problems(&problems);
         }
         result
+    }
+}
+
+/// Writes a bundle for each running attempt of a process that exits, for the reason `why`.
+pub(super) fn of_exit(why: &str) {
+    for running in running::attempts() {
+        let scope = &running.scope;
+        let mut outcome = AttemptOutcome {
+            fault: Some(Fault::Returned(BodyError::Other(why.to_owned()))),
+            took: running.since.elapsed(),
+            peers: Peers::of(scope),
+            output: scope.output(scope.outer(), false),
+            comments: scope.comments(),
+            directory: scope.directory(),
+            ..AttemptOutcome::default()
+        };
+        outcome.keep_files(scope);
+        let finished = Finished::new(&running.name, None, Verdict::Failed, vec![outcome]);
+        let mut result = Rendered::of(&finished);
+        let mut lines = record(&mut result, false);
+        lines.extend(result.details.bundle.map(|page| format!("`{}`: its bundle: {}", running.name, page.display())));
+        plain::problems(&lines);
     }
 }
 
@@ -127,6 +151,7 @@ fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> 
         last,
         failed_at: timeline.failed_at,
         reports: &reports,
+        nodes: &nodes,
         cores: &cores,
         is_retried,
         nextest_attempt: nextest_attempt().map(|(number, _)| number),

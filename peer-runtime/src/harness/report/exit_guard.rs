@@ -62,6 +62,17 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
         ended => end_process(ended),
     }
     let running = running::names();
+    let why = format!("{} called std::process::exit and ended the run", caller(&running));
+    #[cfg(feature = "harness")]
+    if !running.is_empty() && crate::bundle::is_wanted() {
+        // This thread has lost its thread-locals. Without another one, or after a time-out, there is no bundle.
+        let (why, (written, done)) = (why.clone(), mpsc::channel::<()>());
+        let write = move || {
+            super::bundle::of_exit(&why);
+            drop(written);
+        };
+        let _ = crate::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
+    }
     if let Some(sink) = SINK.get() {
         let (printed, reported) = mpsc::sync_channel(1);
         sink.send(Event::ProcessExits { running, printed });
@@ -72,7 +83,6 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
         // No test is running: libtest ends the process.
         return;
     } else {
-        let why = format!("{} called std::process::exit and ended the run", caller(&running));
         plain::print(&format!("[peer] {why}"));
         if runner::is_nextest() {
             plain::print(&error_line(&why));

@@ -20,7 +20,8 @@ fn write_files(outside: PathBuf) {
     std::os::unix::fs::symlink(&outside, "link").unwrap();
     std::os::unix::net::UnixListener::bind("admin.sock").unwrap();
     fs::write(outside.join("named.log"), "named").unwrap();
-    fs::write(outside.join("input"), "only read").unwrap();
+    fs::write(".env", "TOKEN=1").unwrap();
+    fs::write("tls.pem", "-----BEGIN PRIVATE KEY-----").unwrap();
     let mut open = fs::File::create(outside.join("open.log")).unwrap();
     open.write_all(b"deleted").unwrap();
     fs::remove_file(outside.join("open.log")).unwrap();
@@ -31,10 +32,10 @@ fn write_files(outside: PathBuf) {
 #[peer_test]
 async fn leaves_files() -> peer::Result {
     let outside = PathBuf::from(std::env::var("OUTSIDE")?);
+    fs::write(outside.join("input"), "only read")?;
+    let args = [format!("--log={}/named.log", outside.display()), format!("{}/input", outside.display())];
     let shutdown = Shutdown::Graceful(std::time::Duration::from_secs(30));
-    let node =
-        ct_peer!({ own_dir: true, shutdown: shutdown, args: [format!("--log={}/named.log", outside.display())] })
-            .await?;
+    let node = ct_peer!({ own_dir: true, shutdown: shutdown, args: args }).await?;
     node.call(write_files, (outside,)).await?;
     panic!("no quorum");
 }
@@ -42,7 +43,7 @@ async fn leaves_files() -> peer::Result {
 #[peer_test]
 async fn leaves_too_many_files() -> peer::Result {
     let directory = peer::priv_dir()?;
-    (0..1100).try_for_each(|number| fs::write(directory.join(format!("row-{number}")), ""))?;
+    (0..1100).try_for_each(|number| fs::write(directory.join(format!("{number:06}.log")), ""))?;
     fs::write(directory.join("server.log"), "the largest file")?;
     panic!("no quorum");
 }
@@ -137,4 +138,11 @@ async fn handles_sigterm_itself() -> peer::Result {
 async fn crashes_erlang() -> peer::Result {
     let node = ct_peer!({ erlang: peer::erlang::Erlang::new(), connection: Connection::Distribution }).await?;
     Ok(node.apply::<(), _>("erlang", "halt", ("no disk".chars().map(u32::from).collect::<Vec<_>>(),)).await?)
+}
+
+#[peer_test]
+async fn sees_the_panic_of_an_installed_program() -> peer::Result {
+    let script = "echo \"thread 'main' panicked at src/lib.rs:1:1:\"; echo no disk; exit 101";
+    ct_peer!({ program: ("sh", ["-c", script]), peer_down: PeerDown::Crash }).await?;
+    std::future::pending().await
 }

@@ -10,6 +10,7 @@ use crate::harness::report::json;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::{Earlier, Rendered};
+use crate::origin::Footprint;
 use crate::sanitize;
 use crate::stacks::{NodeStacks, Stack};
 
@@ -21,6 +22,7 @@ pub(super) struct Summary<'a> {
     pub(super) last: &'a AttemptOutcome,
     pub(super) failed_at: Duration,
     pub(super) reports: &'a [(String, String)],
+    pub(super) nodes: &'a [Footprint],
     pub(super) cores: &'a [Core],
     pub(super) is_retried: bool,
     pub(super) nextest_attempt: Option<usize>,
@@ -80,10 +82,17 @@ impl Summary<'_> {
 
     /// The source code at the locations of the cause, then at those of the stacks.
     fn sources<'a>(&'a self, failure: Option<&'a str>, stacks: &'a [NodeStacks]) -> Vec<Object<'a>> {
-        let crashes =
-            self.result.details.nodes.all().flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
-        let named = self.result.cause.iter().chain(crashes).flat_map(|text| sources::locations(text));
-        let frames = stacks.iter().flat_map(|node| &node.stacks).flat_map(|stack| &stack.frames);
+        // The same path means another file in an older release, or in an installed program.
+        let is_ours = |text: &str| !self.nodes.iter().any(|node| !node.is_of_workspace && text.contains(&node.name));
+        let nodes = self.result.details.nodes.all().filter(|(node, _)| is_ours(&node.node));
+        let crashes = nodes.flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
+        let cause = self.result.cause.iter().filter(|cause| is_ours(cause));
+        let named = cause.chain(crashes).flat_map(|text| sources::locations(text));
+        let frames = stacks
+            .iter()
+            .filter(|node| is_ours(&node.node))
+            .flat_map(|node| &node.stacks)
+            .flat_map(|stack| &stack.frames);
         let all = named.chain(failure).chain(frames.filter_map(|frame| frame.location.as_deref()));
         let mut seen = HashSet::new();
         let excerpts = all.filter(|location| seen.insert(*location)).filter_map(|location| {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
+use crate::bundle::sources;
 use crate::harness::outcome::AttemptOutcome;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::local;
@@ -59,10 +60,16 @@ impl<'a> Timeline<'a> {
         if dropped > 0 {
             events.push(mark(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out").into()));
         }
+        // The report does not name panics that were caught or expected.
+        let is_reported_panic = |line: &str| {
+            let location = line.split_once("panicked at ").and_then(|(_, rest)| sources::locations(rest).next());
+            let mut reported = result.cause.iter().chain(&result.details.comments);
+            location.is_some_and(|location| reported.any(|text| text.contains(location)))
+        };
         for line in result.details.output {
             let kind = match line.text.strip_prefix("[peer] ") {
                 Some(note) if FAULTS.iter().any(|fault| note.contains(fault)) => "fault",
-                _ if line.text.contains("panicked at ") => "panic",
+                _ if is_reported_panic(&line.text) => "panic",
                 Some(_) => "note",
                 None => "output",
             };
