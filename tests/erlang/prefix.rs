@@ -32,8 +32,8 @@ async fn erl_runs_behind_ssh() -> peer::Result {
     // The server runs on the pipes of its client, and has no port.
     let server = format!("{} -i -f /dev/null -h {key} -oStrictModes=no -oAuthorizedKeysFile={key}.pub", sshd.display());
     let trust = "IdentitiesOnly yes\nStrictHostKeyChecking no\nUserKnownHostsFile /dev/null\nBatchMode yes";
-    let master = peer::priv_dir()?.join("m");
-    let trust = format!("{trust}\nControlMaster auto\nControlPath {}", master.display());
+    let socket = peer::priv_dir()?.join("m");
+    let trust = format!("{trust}\nControlMaster auto\nControlPath {}", socket.display());
     fs::write(&config, format!("ProxyCommand {server}\nIdentityFile {key}\n{trust}\n"))?;
     let cluster = erlang::node().start().await?;
     let erl = format!("ERL_EPMD_PORT={} {} -start_epmd false", cluster.epmd_port(), erl.display());
@@ -41,7 +41,7 @@ async fn erl_runs_behind_ssh() -> peer::Result {
 
     let plain = ct_peer!(options().erlang(Erlang::new()).args(["a b; {c,d}"])).await?;
     assert_eq!(plain.eval::<Vec<String>>("init:get_plain_arguments()").await?, ["a b; {c,d}"]);
-    assert!(!master.exists());
+    assert!(!socket.exists());
     let broken = Erlang::new().flags(["-setcookie", cluster.cookie()]).app("no_such_app");
     let error = ct_peer!(options().erlang(broken)).await.unwrap_err().to_string();
     assert!(error.contains("-setcookie ..") && !error.contains(cluster.cookie()), "{error}");
