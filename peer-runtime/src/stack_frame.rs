@@ -3,6 +3,7 @@
 use std::path::Path;
 
 /// Crates that are never the user's, wherever their sources are.
+#[cfg(feature = "stacks")]
 const LIBRARIES: [&str; 12] = [
     "std",
     "core",
@@ -100,7 +101,7 @@ pub(crate) fn is_users_file(file: &str, root: &str) -> bool {
         && !path.starts_with("/rustc/")
         && !FOLDERS.iter().any(|folder| path.contains(folder))
         && !path.match_indices("/src/").any(|(at, _)| released_package(&path[..at]).is_some())
-        && !(is_outside && FOLDERS_OUTSIDE.iter().any(|folder| path.contains(folder)))
+        && !FOLDERS_OUTSIDE.iter().any(|folder| is_outside && path.contains(folder))
         && !is_built
         && !is_vendored()
 }

@@ -72,6 +72,8 @@ impl FirstCause {
         // A panic that the test received may have left a lock that later calls cannot take.
         let mut panics = peers.panics.of_test(scope, output, text.contains("PoisonError"));
         panics.retain(|panic| panic.at <= failed_at && panic.location != location && !text.contains(&panic.location));
+        // This one only says that another panic cannot unwind.
+        panics.retain(|panic| !panic.location.contains("core/src/panicking.rs"));
         let hang = peers.stacks.hang(&text);
         // A failing test closes its connections, which a healthy server that only writes does not notice either.
         let is_blocked = hang.suspects.first().is_some_and(|suspect| suspect.is_strong && suspect.is_blocked);
@@ -111,9 +113,14 @@ impl Evidence<'_> {
         let may_follow_panic = !matches!(exit.reason, Reason::Killed(signal) if signal != libc::SIGABRT);
         let is_named =
             |panic: &PrintedPanic| exit.explanation.as_ref().is_some_and(|text| text.contains(&panic.location));
-        let mut own =
-            self.panics.iter().filter(|panic| may_follow_panic && panic.node == exit.node && panic.at <= exit.at);
-        if let Some(panic) = own.find(|panic| exit.at - panic.at <= RECENT_PANIC || is_named(panic)) {
+        // The last output of a node may be read after its end.
+        let mut own = self
+            .panics
+            .iter()
+            .filter(|panic| may_follow_panic && panic.node == exit.node && panic.at <= exit.at + RECENT_PANIC);
+        if let Some(panic) =
+            own.find(|panic| exit.at.saturating_duration_since(panic.at) <= RECENT_PANIC || is_named(panic))
+        {
             return Some(self.of_panic(panic, &format!(" ({})", exit.reason)));
         }
         // A tool may just have finished its work.
