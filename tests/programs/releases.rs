@@ -135,7 +135,7 @@ async fn two_releases_form_a_cluster() -> peer::Result {
     let run = |test: &str| {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--ignored", "--exact", &format!("releases::driven::{test}")]);
-        run(command.env("CARGO_MANIFEST_DIR", repository.path("")))
+        run(without_harness(&mut command).env("CARGO_MANIFEST_DIR", repository.path("")))
     };
     run("reads_old_rows").passed();
     run("takes_versions_in_turn").passed();

@@ -80,10 +80,18 @@ async fn each_release_is_its_own_commit() -> peer::Result {
     let platform = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     run(start(&folder, own, "toy/e2e", "v2").env("CARGO_BUILD_TARGET", platform)).says(&["built v2 two sibling"]);
     run(&mut start(&folder, own, "toy/e2e", "v2")).says(&["built v2 two sibling"]);
-    run(&mut start(&folder, own, "toy", "v1")).says(&["built v1 one sibling"]);
+    run(start(&folder, own, "toy", "v1").env("CARGO_BUILD_BUILD_DIR", folder.path("mine")))
+        .says(&["built v1 one sibling"]);
+    assert!(!folder.path("mine").exists());
     run(&mut start(&folder, own, "shallow", "v1")).failed().says(&["this clone is shallow", "`fetch-depth: 0`"]);
     assert_eq!(status(&folder.path("toy")), before);
-    assert_eq!(std::fs::read_dir(folder.path("a cache/peer-releases"))?.count(), 0);
+    assert_eq!(
+        std::fs::read_dir(folder.path("a cache/peer-releases"))?
+            .flatten()
+            .filter(|entry| entry.path().is_dir())
+            .count(),
+        0
+    );
     Ok(())
 }
 

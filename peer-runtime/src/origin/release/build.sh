@@ -78,7 +78,7 @@ build() {
             cd "$package"
             # A compiler cache may stay as a daemon, and must not hold the lock.
             "${CARGO:-cargo}" build --quiet --bin "$program" --target-dir "$cache/target" ${selection:+"$selection"} \
-                ${profile:+"$profile"} --message-format=json-render-diagnostics >"$folder/.json" 2>"$folder/.log" 9>&- && return
+                ${profile:+"$profile"} --message-format=json-render-diagnostics >"$folder/.json" 2>"$folder/.log" 8>&- 9>&- && return
             grep -q 'no bin target named' "$folder/.log" || fail "$(cat "$folder/.log")"
         done
         package=${package%/*}
@@ -90,6 +90,9 @@ if ! test -x "$folder/$program"; then
     mkdir -p "$folder"
     exec 9>"$cache/lock"
     flock 9
+    # Machines with a shared home can have the same path of the cache.
+    exec 8>"$work.lock"
+    flock 8
 fi
 if ! test -x "$folder/$program"; then
     rm -rf "$work"
@@ -100,6 +103,11 @@ if ! test -x "$folder/$program"; then
     git -C "$top" ls-files --others -- .cargo/config.toml "$below.cargo/config.toml" | while read -r file; do
         test -e "$work$top/$file" || install -D -m 600 "$top/$file" "$work$top/$file"
     done
+    # Cargo compares these times with those of the previous release, which may be on another file system.
+    touch "$folder"
+    find "$work$top" -type f -exec touch -r "$folder" {} +
+    # In the user's `build.build-dir`, this release would take the place of the current one.
+    export CARGO_BUILD_BUILD_DIR="$cache/target"
     build
     built=$(sed -nE '/"executable":"/ { s/.*"executable":"(([^"\\]|\\.)*)".*/\1/; s/\\(.)/\1/g; p; }' "$folder/.json")
     test -f "$built" || fail "cargo has not built exactly one \`$program\`:" "$built"
