@@ -45,33 +45,3 @@ pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> 
     });
     value.transpose()
 }
-
-/// Chooses the address of this machine that other machines most likely reach: the one nearest to its default gateway.
-pub(crate) fn outward(addresses: &[IpAddr]) -> IpAddr {
-    nearest(addresses, &std::fs::read_to_string("/proc/net/route").unwrap_or_default())
-}
-
-fn nearest(addresses: &[IpAddr], routes: &str) -> IpAddr {
-    let gateway = routes.lines().find_map(|route| match route.split_whitespace().collect::<Vec<_>>()[..] {
-        [_, "00000000", gateway, ..] => u32::from_str_radix(gateway, 16).ok().map(u32::from_be),
-        _ => None,
-    });
-    let distance = |address: &IpAddr| match address {
-        IpAddr::V4(address) => gateway.map_or(0, |gateway| u32::BITS - (gateway ^ address.to_bits()).leading_zeros()),
-        IpAddr::V6(_) => u32::MAX,
-    };
-    addresses.iter().copied().filter(|address| !address.is_loopback()).min_by_key(distance).unwrap_or(LOOPBACK)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_network_of_the_gateway_comes_first() {
-        let all = ["127.0.0.1", "fd00::2", "172.17.0.1", "192.168.1.20"].map(|text| parse(text).unwrap());
-        let route = format!("eth0\t00000000\t{:08X}\t0003", u32::from_ne_bytes([192, 168, 1, 1]));
-        assert_eq!(nearest(&all, &route), all[3]);
-        assert_eq!([nearest(&all, ""), nearest(&all[..2], ""), nearest(&[], "")], [all[2], all[1], all[0]]);
-    }
-}

@@ -30,7 +30,7 @@ mod terminate;
 mod trace;
 mod waker;
 
-pub(crate) use addresses::addresses;
+pub(crate) use addresses::{addresses, interfaces};
 pub(crate) use build::{build_id, libraries};
 pub(crate) use clone::{SpawnPlan, spawn};
 #[cfg(feature = "erlang")]

@@ -210,6 +210,28 @@ mod in_docker {
         Ok(())
     }
 
+    #[peer_test(timetrap = "3m")]
+    async fn an_engine_that_is_lost_or_hangs_at_the_end_is_reported(image: &Image) -> peer::Result {
+        let lost = "export DOCKER_HOST=unix://$0.missing";
+        // The guard kills the first two commands after 10 s each.
+        let hangs = "{ mkdir $0.1 || mkdir $0.2; } 2>/dev/null && exec sleep 100";
+        for (fault, words) in [(lost, "cannot remove container"), (hangs, "has timed out, and continues")] {
+            let path = wrap("docker", &format!("if test -e $0.ran; then {fault}; fi; test $1 != run || touch $0.ran"))?;
+            let mut command = drive("failures::driven", &image.name(), &["--network=none"]);
+            run(command.env("PATH", path)).passed().says(&[words]);
+        }
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "3m")]
+    async fn a_kill_during_a_pull_is_no_leak() -> peer::Result {
+        let registry = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        let origin = Origin::spawn(&format!("docker:{}/silent", registry.local_addr()?), &[], |command| command)?;
+        let _pull = registry.accept().await?;
+        assert_eq!(origin.kill().stderr, "");
+        Ok(())
+    }
+
     #[end_per_group]
     async fn nothing_is_left(image: &Image) {
         assert_eq!(containers(&format!("ancestor={}", image.tag)), "");

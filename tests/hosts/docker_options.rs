@@ -63,9 +63,13 @@ mod with_an_image {
 
     #[peer_test]
     async fn arguments_come_before_the_variables_and_the_directory_of_the_test(image: &Image) {
-        let args = ["--network=none", "-e", "RUST_LOG=container", "--workdir=/srv"];
-        let mut command = drive("docker_options::driven", &image.name(), &args);
-        run(command.current_dir("/").env("RUST_LOG", "test")).passed().says(&[" 1 passed"]);
+        let file = priv_dir().unwrap().join("variables");
+        std::fs::write(&file, "RUST_LOG=container").unwrap();
+        for (flag, value) in [("-e", "RUST_LOG=container"), ("--env-file", file.to_str().unwrap())] {
+            let args = ["--network=none", flag, value, "--workdir=/srv"];
+            let mut command = drive("docker_options::driven", &image.name(), &args);
+            run(command.current_dir("/").env("RUST_LOG", "test")).passed().says(&[" 1 passed"]);
+        }
     }
 
     #[peer_test]
@@ -104,10 +108,12 @@ mod with_an_image {
     async fn a_program_has_a_host_name_and_an_address(image: &Image) -> peer::Result {
         let script = "/busybox nc -ll -p 7000 -e /busybox echo $PEER_IP $(/busybox hostname)";
         let program =
-            ct_peer!({ on: image.name().parse::<Host>()?, program: "/busybox", args: ["sh", "-c", script] }).await?;
-        let connected = eventually(DEADLINE, async || std::net::TcpStream::connect(program.addr(7000))).await?;
+            ct_peer!({ on: image.name().parse::<Host>()?, program: "/busybox", args: ["sh", "-c", script], ready: Ready::Tcp(7000) }).await?;
+        let connected = std::net::TcpStream::connect(program.addr(7000))?;
         let expected = format!("{} {}\n", program.ip(), program.node().split_once('@').unwrap().1);
         assert_eq!(std::io::read_to_string(connected)?, expected);
+        let isolated = ct_peer!({ on: image.host(), program: "/busybox", ready: Ready::Tcp(7000) }).await;
+        says(isolated.unwrap_err(), &["its host has no address", "`Ready::Probe`"]);
         Ok(())
     }
 

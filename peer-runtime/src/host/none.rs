@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::error::{HostFailure, HostFault};
 use crate::files::CopiedFile;
+use crate::ip::HostAddress;
 use crate::options::StartOptions;
 use crate::process::{self, SpawnRequest, Spawned};
 
@@ -14,6 +15,10 @@ use crate::process::{self, SpawnRequest, Spawned};
 pub(crate) enum HostConnection {}
 
 impl HostConnection {
+    pub(crate) fn host_address(&self) -> HostAddress {
+        match *self {}
+    }
+
     pub(crate) fn host_name(&self) -> &str {
         match *self {}
     }

@@ -60,7 +60,9 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
         Launcher::Srun => flags::values(host, &["--export"]).into_iter().flat_map(|list| list.split(',')).collect(),
         _ => Vec::new(),
     };
-    set.iter().any(|variable| variable.split('=').next() == Some(name))
+    let is_it = |variable: &str| variable.trim_start().split('=').next() == Some(name);
+    let is_in = |file| std::fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_it));
+    set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
 }
 
 /// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
@@ -91,7 +93,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         }
         Launcher::Container(engine, image) => {
             let args = container::args(host, image, executable.folder, &name, peer);
-            vec![guard(include_str!("host/container.sh")), words(&[engine]), args]
+            vec![guard(include_str!("host/container.sh")), vec![image.clone(), engine.into()], args]
         }
         Launcher::Srun => {
             env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));

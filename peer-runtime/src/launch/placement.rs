@@ -11,7 +11,6 @@ use crate::error::Error;
 use crate::ip;
 use crate::options::{Host, Launcher, StartOptions, hosts};
 use crate::setting;
-use crate::sys;
 
 /// The variable with the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
@@ -80,11 +79,6 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
         let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
-        let is_here = |host: &Host| host.launcher == Launcher::Here;
-        if is_here(host) && !hosts.iter().all(is_here) && ip::chosen().is_none() {
-            // The nodes on the other hosts cannot reach loopback.
-            options.env.insert(0, (ip::VARIABLE.into(), ip::outward(&sys::addresses()).to_string().into()));
-        }
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
     ip::of_peer(options).map_err(Error::bad_option)?;

@@ -45,7 +45,8 @@ impl Ready {
         Self(ReadyCondition::Line(text.into()))
     }
 
-    /// Ready when this port of 127.0.0.1 accepts a connection, which is then closed.
+    /// Ready when this port of 127.0.0.1 accepts a connection, which is then closed. On another host, it is this port of
+    /// [`Peer::ip`](crate::Peer::ip).
     ///
     /// Each test needs a port of its own: see [`free_port`](crate::free_port).
     ///

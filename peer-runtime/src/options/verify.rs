@@ -271,7 +271,8 @@ impl ReadyCondition {
     /// Whether the origin can check it only for a program on the same machine.
     fn is_local(&self) -> bool {
         match self {
-            Self::Tcp(at) => at.ip().is_loopback(),
+            // 127.0.0.1 stands for the address of the peer.
+            Self::Tcp(at) => at.ip().is_loopback() && at.ip() != std::net::Ipv4Addr::LOCALHOST,
             Self::File(_) => true,
             Self::Spawned | Self::Line(_) | Self::Probe(_) => false,
         }

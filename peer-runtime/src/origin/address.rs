@@ -1,9 +1,13 @@
 //! Where a test reaches a peer.
 
-use std::net::IpAddr;
+use std::borrow::Cow;
+use std::net::{IpAddr, Ipv4Addr};
 
 use super::shared::PeerShared;
+use crate::error::Error;
+use crate::host::HostConnection;
 use crate::ip;
+use crate::options::{Ready, ReadyCondition, StartOptions};
 
 pub(super) fn ip(peer: &PeerShared) -> IpAddr {
     // The start has refused an invalid address.
@@ -14,10 +18,29 @@ pub(super) fn ip(peer: &PeerShared) -> IpAddr {
 /// Says that loopback does not reach this peer, if that is so.
 pub(super) fn loopback_hint(peer: &PeerShared) -> Option<String> {
     peer.process.host_address().filter(|host| host.has_own_loopback)?;
+    let back = if ip::own().is_loopback() { "; it reaches peers on this machine only if you set PEER_IP" } else { "" };
     Some(match ip(peer) {
         ip if ip.is_loopback() => "its host has only its own 127.0.0.1, which no other host reaches".to_owned(),
         ip => format!(
-            "its host has its own 127.0.0.1; other hosts reach it at {ip}: use `Peer::addr` and `peer::node::addr`"
+            "its host has its own 127.0.0.1; other hosts reach it at {ip}: use `Peer::addr` and `peer::node::addr`{back}"
         ),
     })
+}
+
+/// The options, in which `Ready::Tcp` has the address of a peer on another host.
+pub(super) fn for_readiness<'a>(
+    options: &'a StartOptions,
+    host: Option<&HostConnection>,
+) -> Result<Cow<'a, StartOptions>, Error> {
+    match (&options.ready, host) {
+        (Some(ready @ Ready(ReadyCondition::Tcp(at))), Some(host)) if at.ip() == Ipv4Addr::LOCALHOST => {
+            let (host, chosen) = (host.host_address(), ip::of_peer(options).ok().flatten());
+            if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() {
+                return Err(Error::option("ready", ready, "its host has no address that this machine reaches")
+                    .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
+            }
+            Ok(Cow::Owned(options.clone().ready(Ready::TcpAt(chosen.unwrap_or(host.ip), at.port()))))
+        }
+        _ => Ok(Cow::Borrowed(options)),
+    }
 }

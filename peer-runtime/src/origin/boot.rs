@@ -14,6 +14,7 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
+use super::address;
 use super::control::{self, BootWaiter};
 #[cfg(feature = "erlang")]
 use super::erlang;
@@ -222,7 +223,7 @@ pub(super) async fn begin(
     // An Erlang node has got more flags.
     let command_line =
         if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
-    let readiness = Readiness::before(options).await?;
+    let readiness = Readiness::before(&*address::for_readiness(options, host.as_deref())?).await?;
     let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (shared, ends) = PeerShared::new(Parts {

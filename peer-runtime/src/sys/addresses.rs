@@ -1,13 +1,20 @@
 //! The network addresses of this machine.
 
+use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ptr;
 
 /// The addresses of all interfaces that are up. Leaves out those of IPv6 that mean something on one link only.
 pub(crate) fn addresses() -> Vec<IpAddr> {
+    interfaces().into_iter().map(|(_, address)| address).collect()
+}
+
+/// The same addresses, each with the name of its interface.
+pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
     let mut list: *mut libc::ifaddrs = ptr::null_mut();
     let mut found = Vec::new();
-    // SAFETY: after a success, `list` is a linked list that is freed once. An address has the type that its family says.
+    // SAFETY: after a success, `list` is a linked list that is freed once. An address has the type that its family says,
+    // and each entry has a name that ends with NUL.
     unsafe {
         if libc::getifaddrs(&raw mut list) != 0 {
             return found;
@@ -19,20 +26,21 @@ pub(crate) fn addresses() -> Vec<IpAddr> {
             if interface.ifa_flags & libc::IFF_UP.cast_unsigned() == 0 {
                 continue;
             }
+            let name = CStr::from_ptr(interface.ifa_name).to_string_lossy().into_owned();
             match i32::from(address.sa_family) {
                 libc::AF_INET => {
                     let address = interface.ifa_addr.cast::<libc::sockaddr_in>().read_unaligned();
-                    found.push(IpAddr::V4(Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr))));
+                    found.push((name, IpAddr::V4(Ipv4Addr::from_bits(u32::from_be(address.sin_addr.s_addr)))));
                 }
                 libc::AF_INET6 => {
                     let address = interface.ifa_addr.cast::<libc::sockaddr_in6>().read_unaligned();
-                    found.push(IpAddr::V6(Ipv6Addr::from(address.sin6_addr.s6_addr)));
+                    found.push((name, IpAddr::V6(Ipv6Addr::from(address.sin6_addr.s6_addr))));
                 }
                 _ => {}
             }
         }
         libc::freeifaddrs(list);
     }
-    found.retain(|address| !matches!(address, IpAddr::V6(ip) if ip.is_unicast_link_local()));
+    found.retain(|(_, address)| !matches!(address, IpAddr::V6(ip) if ip.is_unicast_link_local()));
     found
 }

@@ -150,7 +150,7 @@ pub(crate) struct Network {
     pub(crate) chosen: Option<IpAddr>,
     /// The address at which `ssh` has reached the host.
     pub(crate) ssh: Option<IpAddr>,
-    /// The address nearest to the default gateway.
+    /// The address of the interface with the default route.
     pub(crate) outward: IpAddr,
 }
 

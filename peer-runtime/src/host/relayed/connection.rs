@@ -130,6 +130,10 @@ impl HostConnection {
         }
     }
 
+    pub(crate) fn host_address(&self) -> HostAddress {
+        self.address
+    }
+
     pub(crate) fn host_name(&self) -> &str {
         &self.hello.network.host
     }

@@ -72,8 +72,13 @@ impl LauncherProcess {
         self.listening.abort();
     }
 
-    /// The report of a guard that could not remove its host.
+    /// The report of a guard that could not remove its host. Ask after [`finish`](Self::finish).
     pub(super) fn failed_removal(&self) -> Option<String> {
+        if !self.process.has_ended() {
+            return Some(
+                "the removal of its container, pod or job has timed out, and continues in the background".to_owned(),
+            );
+        }
         self.said.text().lines().find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
     }
 }

@@ -11,7 +11,11 @@ use crate::wire::relay::{PORTABLE_RELAY, SPARE_DIRECTORY};
 
 pub(super) fn check(host: &Host) -> Result<(), String> {
     flags::refuse(host, &["--entrypoint"], "the options `program` and `exec` choose what runs in the container")?;
-    flags::refuse(host, &["--detach", "-d"], "standard input and output are the connection to the container")
+    flags::refuse(
+        host,
+        &["--detach", "-d", "-id", "-td", "-itd", "-tid"],
+        "standard input and output are the connection to the container",
+    )
 }
 
 /// `folder` has the portable copy of this executable.

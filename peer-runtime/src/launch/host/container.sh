@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # Follows guard.sh, which sets the variables.
-# Runs a container. The arguments: the command line of `docker run` or `podman run`.
-engine=$1
+# Runs a container. The arguments: the image, and the command line of `docker run` or `podman run`.
+image=$1 engine=$2
+shift
 
 list() { bounded "$engine" ps --all --quiet --filter "label=peer.host=$name"; }
 
@@ -8,8 +9,8 @@ list() { bounded "$engine" ps --all --quiet --filter "label=peer.host=$name"; }
 is_gone() {
     if ! id=$(list 2>/dev/null); then
         error=$(list 2>&1)
-        # A client that cannot reach the engine has said so.
-        test "${status:-128}" -lt 128
+        # A client that has never reached the engine has said so.
+        ! $was_reachable
         return
     fi
     test -n "$id" || return 0
@@ -25,7 +26,11 @@ clean_up() {
     # For the same reason, a container may still appear if a signal has ended the client.
     doubts=$((${status:-0} > 128 ? 8 : 0))
     while test "$failures" -lt 8 && test "$(date +%s)" -lt "$deadline"; do
-        if is_attached; then doubts=1; fi
+        if is_attached; then
+            doubts=1
+            # A client that still pulls the image has created nothing.
+            bounded "$engine" image inspect "$image" 2>/dev/null || { kill -KILL $!; status=137 doubts=8; }
+        fi
         if is_gone; then
             test "$doubts" -gt 0 || return 0
             doubts=$((doubts - 1))
@@ -38,5 +43,6 @@ clean_up() {
     leaked container "$error" "$engine rm --force --volumes ${id:-$name}"
 }
 
+if list </dev/null >/dev/null 2>&1; then was_reachable=true; else was_reachable=false; fi
 trap finish EXIT
 attach "$@"
