@@ -20,7 +20,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) name: &'a str,
     /// As in JSON reports.
     pub(crate) verdict: &'static str,
-    /// Such as `attempt 1 of 3`. Empty without retries.
+    /// Such as `attempt 1 of 3`. Empty without rounds and retries.
     pub(crate) attempt: String,
     /// Whether an earlier attempt failed.
     pub(crate) is_retry: bool,

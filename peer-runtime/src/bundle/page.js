@@ -59,8 +59,9 @@ function showCause() {
     data.rounds > 1 && `round ${data.round} of ${data.rounds}`,
   ].filter(Boolean).join(" · ");
   withSources(find("#cause"), data.cause);
-  // Callers and backtraces are only links.
-  const named = text => text.split(/backtrace:$/m)[0].replace(/^ +from .*/gm, "").split(LOCATION).filter(part => sources.has(part));
+  // Callers, weaker candidates and backtraces are only links.
+  const named = text => text.split(/backtrace:$/m)[0].replace(/^ +from .*|^other candidates:(\n .*)*/gm, "")
+    .split(LOCATION).filter(part => sources.has(part));
   const causes = data.first_cause?.node ? named(data.first_cause.text) : [];
   for (const location of new Set([...named(data.cause).slice(0, 3), data.location].filter(at => sources.has(at)))) {
     const title = causes.includes(location) ? "First cause" : location === data.location ? "Failure" : "Source";

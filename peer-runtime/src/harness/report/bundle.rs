@@ -96,17 +96,20 @@ fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
         (result.details.output, result.details.repeats) = (output, false);
     }
     let own = finished.test.filter(|test| test.retries > 0).map(|test| (result.attempt, test.retries as usize + 1));
-    let attempts = [("attempt", own), ("nextest attempt", nextest_attempt())];
+    let round = (finished.rounds > 1).then_some((finished.round as usize, finished.rounds as usize));
+    let attempts = [("round", round), ("attempt", own), ("nextest attempt", nextest_attempt())];
     let attempts = attempts.iter().filter_map(|(what, at)| at.map(|(number, of)| format!("{what} {number} of {of}")));
     let is_retry = result.attempt > 1 || nextest_attempt().is_some_and(|(number, _)| number > 1);
     let headline = if fails { result.headline.clone() } else { skip_reason(&finished.verdict).unwrap_or_default() };
+    let headline =
+        if headline.len() > HEADLINE { format!("{} …", truncate::start(&headline, HEADLINE)) } else { headline };
     let entry = index::Entry {
         name: &finished.name,
         verdict: if is_retry && finished.verdict.is_ok() { "flaky" } else { json::words(&finished.verdict).1 },
         attempt: attempts.collect::<Vec<_>>().join(", "),
         is_retry,
         took: result.took,
-        headline: &Palette::Plain.sanitize(truncate::start(&headline, HEADLINE)),
+        headline: &Palette::Plain.sanitize(&headline),
         page: result.details.bundle.as_deref(),
     };
     // A pass is only missing from the totals.

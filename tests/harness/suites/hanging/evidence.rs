@@ -82,8 +82,9 @@ fn halt() {
 }
 
 #[remote]
+#[expect(clippy::print_stdout, reason = "the output is the subject")]
 fn print_markup() {
-    writeln!(std::io::stdout(), "{MARKUP}").unwrap();
+    println!("{MARKUP}");
 }
 
 #[peer_test(nodes = 3)]
