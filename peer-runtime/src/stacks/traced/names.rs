@@ -82,9 +82,12 @@ impl Names {
         }
         let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
         let context = context.as_ref()?;
-        // The compiler gives some instructions no line. They count as the instruction before them.
+        // The compiler gives some instructions no line. They prepare the next one, unless the function ends first.
         let lacks_line = |at: &u64| context.find_location(*at).ok().flatten().is_some_and(|it| it.line.is_none());
-        let address = (address.saturating_sub(UNNUMBERED)..=address).rfind(|at| !lacks_line(at)).unwrap_or(address);
+        let next = (address..address.saturating_add(UNNUMBERED)).find(|at| !lacks_line(at));
+        let next =
+            next.filter(|next| *next == address || self.symbols.containing(*next) == self.symbols.containing(address));
+        let address = next.or_else(|| (address.saturating_sub(UNNUMBERED)..address).rfind(|at| !lacks_line(at)))?;
         let mut inlined = context.find_frames(address).skip_all_loads().ok()?;
         let mut frames = Vec::new();
         while let Ok(Some(frame)) = inlined.next() {
