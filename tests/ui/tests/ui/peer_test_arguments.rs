@@ -18,7 +18,7 @@ async fn choices(_nodes: Nodes) {}
 #[peer_test(timetrap = 30)]
 async fn no_text() {}
 
-#[peer_test(timetrap = "30 seconds")]
+#[peer_test(timetrap = "30 moments")]
 async fn no_unit() {}
 
 #[peer_test(timetrap = "0s")]
