@@ -85,7 +85,7 @@ impl Slots {
         secure_dir::create_or_open(directory).map_err(|error| {
             let path = directory.display();
             io::Error::other(format!(
-                "`{path}` must be a directory of this user with mode 700: remove it, or set XDG_RUNTIME_DIR ({error})"
+                "`{path}` must be a directory of this user with mode 700: set XDG_RUNTIME_DIR to another directory ({error})"
             ))
         })?;
         let files = (0..MOST).map(|number| directory.join(format!("slot-{number}"))).collect();

@@ -115,6 +115,9 @@ fn a_missing_budget_is_reported_once_and_tests_run() {
         let ran = run(budgeted(command(exe).args(arguments), &folder.path(""))).passed();
         let reported: Vec<&str> = ran.stderr.lines().filter(|line| line.contains("slots that all runs")).collect();
         let [reported] = reported[..] else { panic!("{}", ran.text()) };
-        assert!(reported.contains("peer` must be a directory of this user with mode 700: remove it"), "{reported}");
+        assert!(
+            reported.contains("peer` must be a directory of this user with mode 700: set XDG_RUNTIME_DIR"),
+            "{reported}"
+        );
     }
 }

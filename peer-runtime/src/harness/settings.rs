@@ -34,6 +34,7 @@ impl Settings {
             seed: read(self.seed, "PEER_SEED", seed, "the seed of random orders", problems),
             factor: read(self.factor, "PEER_TIMETRAP_FACTOR", setting::factor, "multiplies all time limits", problems),
         };
+        problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
         problems.extend(launch::fault().map(|fault| format!("{}: {fault}", launch::PLACEMENT)));
         if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
     }

@@ -75,9 +75,6 @@ impl Arguments {
         };
         refuse_detached_seed(&given)?;
         let mut read = Self::from_arg_matches(&matches).map_err(|error| hints::explain(&error))?;
-        if read.junit.is_some() && !cfg!(feature = "junit") {
-            return Err(hints::NO_JUNIT.to_owned());
-        }
         let with = |filter: &String| libtest_mimic::Arguments { filter: Some(filter.clone()), ..read.libtest.clone() };
         read.filters =
             matches.get_many("filter").map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
@@ -95,6 +92,9 @@ impl Arguments {
             report_time: read.report_time.is_some(),
             ..ReportSettings::default()
         };
+        if read.reports.junit.is_some() && !cfg!(feature = "junit") {
+            return Err(hints::NO_JUNIT.to_owned());
+        }
         // Libtest runs the tests if it gets both flags.
         read.libtest.bench &= !read.libtest.test;
         Ok(Some(read))
