@@ -40,6 +40,8 @@ function report(inspect) {
     links: all("a[href]").map(link => decodeURIComponent(link.pathname)),
     ...inspect(),
   };
-  const json = JSON.stringify(found).replace(/[<>&]/g, c => "\\u00" + c.charCodeAt(0).toString(16));
+  const json = JSON.stringify(found).replace(/[<>&]/g, c => `\\u00${c.charCodeAt(0).toString(16)}`);
   document.body.textContent = `@@${json}@@`;
 }
+
+Object.assign(globalThis, { bundle, index, report });

@@ -1,9 +1,9 @@
 // Groups the rows, one for each attempt, into tests. The last attempt decides.
 const ORDER = ["failed", "flaky", "skipped", "passed"];
-const body = document.getElementById("results"), rows = [...body.rows];
+const body = /** @type {HTMLTableSectionElement} */ (document.getElementById("results")), rows = [...body.rows];
 const tests = [], newest = new Map();
 for (const row of rows) {
-  const key = row.cells[2].textContent + " " + row.querySelector("a").textContent;
+  const key = `${row.cells[2].textContent} ${row.querySelector("a").textContent}`;
   if (row.dataset.retry !== "true" || !newest.has(key)) {
     newest.set(key, { rows: [] });
     tests.push(newest.get(key));
@@ -24,15 +24,16 @@ for (const result of ORDER) {
   const count = tests.filter(test => test.result === result).length;
   const badge = document.getElementById("totals").appendChild(document.createElement("span"));
   badge.textContent = `${count} ${result}`;
-  badge.className = "badge " + (count ? result : "dim");
+  badge.className = `badge ${count ? result : "dim"}`;
 }
 const time = document.querySelector("time");
 const took = (Date.parse(rows.at(-1).dataset.ended) - Date.parse(time.dateTime)) / 1000;
 time.textContent = time.dateTime.replace("T", " ").replace("Z", " UTC");
 time.after(` · ${tests.length} ${tests.length === 1 ? "test" : "tests"} · last result after ${Math.round(took)} s`);
-document.querySelector("input").oninput = ({ target }) => {
+const search = document.querySelector("input");
+search.oninput = () => {
   for (const test of tests) {
-    const matches = test.rows.some(row => row.textContent.toLowerCase().includes(target.value.toLowerCase()));
-    test.rows.forEach(row => row.hidden = !matches);
+    const matches = test.rows.some(row => row.textContent.toLowerCase().includes(search.value.toLowerCase()));
+    for (const row of test.rows) row.hidden = !matches;
   }
 };

@@ -1,5 +1,4 @@
 // Shows summary.json. Data enters the page only as text.
-"use strict";
 const find = selector => document.querySelector(selector);
 const data = JSON.parse(find("#data").textContent);
 const events = find("#timeline").textContent.split("\n").filter(Boolean).map(line => JSON.parse(line));
@@ -7,7 +6,7 @@ const add = (parent, tag, textContent = "", className = "") =>
   parent.appendChild(Object.assign(document.createElement(tag), { textContent, className }));
 const link = (parent, text, path) => add(parent, "a", text).href = path.split("/").map(encodeURIComponent).join("/");
 const local = name => name.split("@")[0];
-const seconds = time => time.toFixed(3) + " s";
+const seconds = time => `${time.toFixed(3)} s`;
 const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 const names = [...new Set([...data.nodes.map(node => local(node.name)), ...events.map(event => event.node)])].filter(Boolean);
@@ -18,14 +17,14 @@ const common = words => words.length < 2 ? 0 :
 const [before, after] = [common(words), common(words.map(name => [...name].reverse()))];
 const short = name => {
   const part = name.split("-").slice(before, after ? -after : undefined).join("-");
-  return /^\d+$/.test(part) ? "node " + part : part || name || "test";
+  return /^\d+$/.test(part) ? `node ${part}` : part || name || "test";
 };
 const color = name => name ? `var(--node${names.indexOf(name) % 4})` : "var(--text)";
 
 const sources = new Map(data.sources.map(source => [source.location, source]));
 const LOCATION = /(?<![^\s()`,;])([^\s()`,;:]+:\d+(?::\d+)?)/;
 function showSource(parent, title, source) {
-  add(add(parent, "h3", title + " "), "code", source.location, "dim");
+  add(add(parent, "h3", `${title} `), "code", source.location, "dim");
   const code = add(parent, "pre", "", "source");
   source.text.split("\n").forEach((text, at) => {
     const line = source.first_line + at;
@@ -52,10 +51,10 @@ function showCause() {
   find("#verdict").textContent = data.verdict.replace("_", " ");
   find("#facts").textContent = [
     data.executable,
-    data.started.slice(0, 19).replace("T", " ") + " UTC",
-    "after " + seconds(data.failed_at),
-    (data.attempt > 1 || data.retried) && "attempt " + data.attempt,
-    data.nextest_attempt && "nextest attempt " + data.nextest_attempt,
+    `${data.started.slice(0, 19).replace("T", " ")} UTC`,
+    `after ${seconds(data.failed_at)}`,
+    (data.attempt > 1 || data.retried) && `attempt ${data.attempt}`,
+    data.nextest_attempt && `nextest attempt ${data.nextest_attempt}`,
     data.rounds > 1 && `round ${data.round} of ${data.rounds}`,
   ].filter(Boolean).join(" · ");
   withSources(find("#cause"), data.cause);
@@ -67,16 +66,16 @@ function showCause() {
     const title = causes.includes(location) ? "First cause" : location === data.location ? "Failure" : "Source";
     showSource(add(find("#sources"), "div", "", "card"), title, sources.get(location));
   }
-  withSources(find("#comments"), [...data.barriers.map(at => "at barrier " + at), ...data.comments].join("\n"));
+  withSources(find("#comments"), [...data.barriers.map(at => `at barrier ${at}`), ...data.comments].join("\n"));
   data.earlier.forEach(({ bundle, headline }, at) => {
     const row = add(find("#earlier"), "pre"), title = `attempt ${at + 1}`;
-    bundle ? link(row, title, bundle + "/index.html") : row.append(title);
-    row.append(": " + headline);
+    bundle ? link(row, title, `${bundle}/index.html`) : row.append(title);
+    row.append(`: ${headline}`);
   });
 }
 
 function showStack(parent, { kind, count, evidence, frames }) {
-  const stack = add(parent, "div", counted(count, kind) + " ", "stack");
+  const stack = add(parent, "div", `${counted(count, kind)} `, "stack");
   add(stack, "span", evidence.join(", "), "suspect");
   if (!frames.length) add(stack, "span", "outside your code", "dim");
   for (const frame of frames) withSources(add(stack, "pre"), `${frame.function}  ${frame.location ?? ""}`);
@@ -92,30 +91,30 @@ function showNode(node) {
   add(head, "h3", short(name)).style.color = color(name);
   add(head, "span", node.state, node.crash ? "crash" : "");
   add(head, "small", node.name);
-  const doing = [node.crash, ...(node.barriers ?? []).map(at => "at barrier " + at), ...(node.calls ?? []).map(call => "in call " + call)];
+  const doing = [node.crash, ...(node.barriers ?? []).map(at => `at barrier ${at}`), ...(node.calls ?? []).map(call => `in call ${call}`)];
   withSources(add(card, "pre"), doing.filter(Boolean).join("\n"));
   if (node.crash_details) withSources(add(folded(card, "stack at the crash"), "pre"), node.crash_details);
-  node.stacks.filter(stack => stack.evidence.length).forEach(stack => showStack(card, stack));
+  for (const stack of node.stacks.filter(stack => stack.evidence.length)) showStack(card, stack);
   for (const kind of ["thread", "task"]) {
     const idle = node.stacks.filter(stack => stack.kind === kind && !stack.evidence.length);
     if (!idle.length) continue;
-    const details = folded(card, counted(idle.reduce((sum, stack) => sum + stack.count, 0), "idle " + kind));
-    idle.forEach(stack => showStack(details, stack));
+    const details = folded(card, counted(idle.reduce((sum, stack) => sum + stack.count, 0), `idle ${kind}`));
+    for (const stack of idle) showStack(details, stack);
   }
   add(card, "pre", node.notes.join("\n"), "dim");
-  for (const core of data.cores.filter(core => core.node === name)) add(card, "pre", "core file: " + (core.command ?? core.note), "dim");
-  add(folded(card, "command line and options"), "pre", node.command_line + "\n" + node.options);
+  for (const core of data.cores.filter(core => core.node === name)) add(card, "pre", `core file: ${core.command ?? core.note}`, "dim");
+  add(folded(card, "command line and options"), "pre", `${node.command_line}\n${node.options}`);
 }
 
 function showFiles() {
   for (const file of [...data.reports, "summary.json", "timeline.jsonl"]) link(find("#files p"), file, file);
-  const size = bytes => bytes < 2 ** 10 ? bytes + " B" : bytes < 2 ** 20 ? (bytes / 2 ** 10).toFixed(1) + " KiB" : (bytes / 2 ** 20).toFixed(1) + " MiB";
+  const size = bytes => bytes < 2 ** 10 ? `${bytes} B` : bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
   for (const { source, bytes, path, note } of data.files) {
     const row = add(find("#files table"), "tr"), cell = add(add(row, "td"), "code");
-    const name = source.startsWith(data.directory + "/") ? source.slice(data.directory.length + 1) : source;
+    const name = source.startsWith(`${data.directory}/`) ? source.slice(data.directory.length + 1) : source;
     path ? link(cell, name, path) : cell.append(name);
     add(row, "td", path || bytes ? size(bytes) : "", "dim");
-    add(row, "td", path ? note : "left out: " + note, "dim");
+    add(row, "td", path ? note : `left out: ${note}`, "dim");
   }
 }
 

@@ -27,7 +27,7 @@ function button(attributes, text, title, action) {
 }
 
 function drawLane(name, row) {
-  const y = row * ROW + ROW / 2, style = "color:" + color(name);
+  const y = row * ROW + ROW / 2, style = `color:${color(name)}`;
   draw("path", { d: `M${left} ${y}h${width}`, opacity: .12 });
   button({ y: y + 4, style, class: hidden.has(name) ? "off" : "" }, short(name).slice(-longest), name, label => {
     label.classList.toggle("off") ? hidden.add(name) : hidden.delete(name);
@@ -44,9 +44,9 @@ function drawLane(name, row) {
   draw("path", { d: [...bars].join(""), style, "stroke-width": 8, opacity: .4 });
   draw("path", { d: [...ticks].join(""), style, "stroke-width": 2 });
   // A fault covers the exit that it causes.
-  for (const event of [...marks.values()].sort((a, b) => (b.kind === "down") - (a.kind === "down"))) {
+  for (const event of [...marks.values()].sort((a, b) => Number(b.kind === "down") - Number(a.kind === "down"))) {
     const title = `${seconds(event.at)}: ${event.text}`;
-    button({ x: xOf(event.at), y: y + 5, class: "mark " + event.kind }, MARKS[event.kind], title, () => showLines(event));
+    button({ x: xOf(event.at), y: y + 5, class: `mark ${event.kind}` }, MARKS[event.kind], title, () => showLines(event));
   }
 }
 function drawLanes() {
@@ -79,13 +79,13 @@ function showLines(chosen = failure) {
   lines.replaceChildren();
   for (const event of matching.slice(first, first + MOST)) {
     const row = add(lines, "div", "", event.kind + (event === chosen ? " chosen" : ""));
-    const took = !event.took ? "" : ", " + (event.took < 1 ? (event.took * 1000).toFixed(1) + " ms" : seconds(event.took));
+    const took = !event.took ? "" : `, ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
     add(row, "span", short(event.node)).style.color = color(event.node);
     withSources(add(row, "span"), event.text + took);
   }
   lines.scrollTop = (find(".chosen")?.offsetTop ?? 0) - lines.clientHeight * .7;
-  find("#shown").textContent = (matching.length > MOST ? MOST + " of " : "") + counted(matching.length, "line");
+  find("#shown").textContent = (matching.length > MOST ? `${MOST} of ` : "") + counted(matching.length, "line");
 }
 
 function zoom(to) {
@@ -110,7 +110,7 @@ svg.onpointerdown = down => {
     xOf(to) - xOf(from) > 4 ? zoom([from, to]) : showLines(events.find(event => event.at >= from));
   };
 };
-find("#lines").style.setProperty("--names", longest + "ch");
+find("#lines").style.setProperty("--names", `${longest}ch`);
 find("[type=search]").oninput = find("[type=checkbox]").onchange = () => showLines();
 find("#reset").onclick = () => zoom([0, end]);
 window.onresize = drawLanes;
