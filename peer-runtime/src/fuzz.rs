@@ -22,6 +22,10 @@ pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
 
+// Not in `TARGETS`: the bounded tests are built without the types that it reads.
+#[cfg(all(fuzzing, feature = "stacks"))]
+pub use crate::stacks::garbage::tasks;
+
 /// Takes any bytes, and returns whether the decoder accepted something.
 pub type Target = fn(&[u8]) -> bool;
 

@@ -12,6 +12,8 @@ mod view;
 
 #[cfg(not(feature = "stacks"))]
 pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
+#[cfg(all(fuzzing, feature = "stacks"))]
+pub(crate) use traced::garbage;
 #[cfg(feature = "stacks")]
 pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
 pub(crate) use view::{Functions, Hang, NodeStacks, Stack, Suspect};

@@ -78,7 +78,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "scope", "harness",
         ],
     ),
-    ("fuzz", &["wire", "link", "origin", "scope"]),
+    ("fuzz", &["wire", "stacks", "link", "origin", "scope"]),
 ];
 
 /// Modules that only re-export, from any module.

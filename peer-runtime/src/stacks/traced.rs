@@ -2,6 +2,8 @@
 
 mod actor;
 mod evidence;
+#[cfg(fuzzing)]
+pub(crate) mod garbage;
 mod graph;
 mod inspect;
 mod memory;

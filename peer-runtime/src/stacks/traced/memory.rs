@@ -37,6 +37,15 @@ impl Memory {
         scanned.is_continue().then_some(Self { copy, ..self })
     }
 
+    /// Replaces the bytes at `offset` behind `start`.
+    #[cfg(fuzzing)]
+    pub(super) fn with_garbage(self, start: u64, offset: usize, garbage: &[u8]) -> Self {
+        let mut bytes = vec![0; offset + garbage.len() + BLOCK];
+        let _ = self.file.read_at(&mut bytes, start); // Zeroes are garbage, too.
+        bytes[offset..][..garbage.len()].copy_from_slice(garbage);
+        Self { copy: vec![(start, bytes)], ..self }
+    }
+
     /// Visits the used parts of all heaps and stacks, the small ones first. For unused parts, the bytes are empty.
     pub(super) fn scan(&self, visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
         if !self.copy.is_empty() {

@@ -1,0 +1,34 @@
+//! The fuzz target of the task reader.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use super::memory::Memory;
+use super::module;
+use super::sample::Sample;
+use super::tasks::{Task, TaskTypes, Tasks};
+use crate::mutex::Mutex;
+use crate::timeouts::{Deadline, UNLIMITED};
+
+/// Reads each task of this process with `input` laid over its memory, at an offset that the first byte chooses. The
+/// process needs full debug information, and tasks that do not end.
+pub fn tasks(input: &[u8]) {
+    static OWN: LazyLock<(&Mutex<TaskTypes>, Range<u64>, Vec<Task>)> = LazyLock::new(|| {
+        let sample = Sample::copied(std::process::id(), Vec::new()).expect("a sample of this process");
+        let (module, image) = module::executable(&sample).expect("its executable");
+        let (tasks, mut notes) = (Tasks { types: module.tasks(), memory: &memory(), image }, BTreeSet::new());
+        let found = tasks.find(Deadline::after(UNLIMITED), &mut notes);
+        assert!(found.iter().any(|task| !tasks.read(*task).branches.is_empty()), "no task is readable: {notes:?}");
+        (module.tasks(), tasks.image, found)
+    });
+    let ((types, image, found), [offset, bytes @ ..]) = (&*OWN, input) else { return };
+    for task in found {
+        let memory = memory().with_garbage(task.address, 8 * usize::from(*offset), bytes);
+        Tasks { types, memory: &memory, image: image.clone() }.read(*task);
+    }
+}
+
+fn memory() -> Memory {
+    Memory::of(std::process::id()).expect("the memory of this process")
+}
