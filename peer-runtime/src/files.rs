@@ -1,8 +1,26 @@
 //! The files that a peer finds in its own directory: which they are, and how they get there on this machine.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+/// A file from the directory of a node on another host.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FetchedFile {
+    /// Relative to that directory.
+    pub(crate) path: OsString,
+    pub(crate) size: u64,
+    /// Its last bytes, or why it is left out.
+    pub(crate) content: Result<Vec<u8>, String>,
+}
+
+pub(crate) fn is_log(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))
+}
 
 /// A file of this machine, and its path in the directory of the peer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,8 +1,12 @@
 //! A launcher that stays on this machine.
 
+use std::fs;
+use std::path::Path;
+
 use peer::prelude::*;
 
 use crate::same;
+use crate::support::{command, run, says};
 
 /// Runs the relay in an environment with a cache of its own.
 pub(crate) fn here() -> peer::Result<Host> {
@@ -35,5 +39,30 @@ pub(crate) async fn a_crash_has_its_line(host: Host) -> peer::Result {
     let node = ct_peer!({ on: host }).await?;
     let error = node.call(abort, ()).timeout(Duration::from_secs(30)).await.unwrap_err().to_string();
     assert!(error.contains(&format!("(SIGABRT) at tests/hosts/prefix.rs:{ABORT_LINE}:")), "{error}");
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by `a_bundle_has_the_files_of_a_host`"]
+async fn driven_files() -> peer::Result {
+    let script = "mkdir data; echo 7 >data/a:b; seq 300000 >db.log; cp db.log big; echo key >.env; echo up; exec cat";
+    ct_peer!({ on: here()?, program: ("sh", ["-c", script]), own_dir: true, input: Input::Fed, ready: Ready::Line("up") }).await?;
+    panic!("no quorum")
+}
+
+#[peer_test]
+async fn a_bundle_has_the_files_of_a_host() -> peer::Result {
+    let mut test = command(std::env::current_exe()?);
+    test.args(["--ignored", "prefix::driven_files"]).env("PEER_DUMP_DIR", priv_dir()?).env("TMPDIR", priv_dir()?);
+    let text = run(&mut test).failed().text();
+    let page = Path::new(text.lines().find_map(|line| line.strip_prefix("its bundle: ")).ok_or(&*text)?);
+    let files = fs::read_dir(page.with_file_name("host-files"))?.next().ok_or("no node")??.path();
+    assert_eq!(fs::read_to_string(files.join("data/a%3Ab"))?, "7\n");
+    assert!(fs::read_to_string(files.join("db.log"))?.ends_with("\n300000\n"));
+    assert_eq!(fs::read_dir(files)?.count(), 2);
+    says(
+        fs::read_to_string(page.with_file_name("summary.json"))?,
+        &["too large", "all but the last", "may hold a secret"],
+    );
     Ok(())
 }

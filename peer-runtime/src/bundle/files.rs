@@ -8,8 +8,11 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{cores, run};
+use crate::files::{FetchedFile, is_log};
+use crate::io_thread;
 use crate::origin::Footprint;
 use crate::state::PeerState;
+use crate::threads;
 use crate::timeouts::{self, COPY_FILES, Deadline, FILE_TIME};
 
 /// The most bytes of one file, and of all files.
@@ -47,6 +50,8 @@ const HEAD: u64 = 16 << 10;
 #[derive(Default)]
 pub(crate) struct Files {
     staging: Option<PathBuf>,
+    /// The directories that hold files from other hosts until they are copied.
+    fetched: Vec<PathBuf>,
     pub(crate) entries: Vec<FileEntry>,
     pub(crate) cores: Vec<PathBuf>,
 }
@@ -76,15 +81,47 @@ impl Files {
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
         let mut found = files.walk(own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect());
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
+        let deadline = Deadline::after(COPY_FILES);
         for node in nodes {
             match node.pid {
                 Some(pid) => found.extend(written_by(node, pid).filter(|file| known.insert(identity(&file.metadata)))),
-                None => files.leave_out(node.name.clone().into(), 0, "the files of this node are on another host"),
+                None => match files.fetch(node, deadline) {
+                    Ok(fetched) => found.extend(fetched),
+                    Err(why) => files.leave_out(node.name.clone().into(), 0, why),
+                },
             }
         }
         files.copy_all(found);
         files.entries.sort_by(|one, other| one.source.cmp(&other.source));
         files
+    }
+
+    /// Brings the directory of a node from its host.
+    fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
+        let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
+        let (stay, directory) = node.far.as_ref().ok_or_else(|| missing("behind a prefix"))?;
+        let here = run::fresh(&run::create()?, ".fetched")?;
+        self.fetched.push(here.clone());
+        let files = threads::block_on(io_thread::within(deadline, stay.fetch(directory))).flatten();
+        let mut found = Vec::new();
+        for FetchedFile { path, size, content } in files.ok_or_else(|| missing("which did not send them in time"))? {
+            let (source, path) = (directory.join(&path), PathBuf::from(path));
+            match content {
+                _ if path.ancestors().any(is_secret) => self.leave_out(source, size, "may hold a secret"),
+                Err(why) => self.leave_out(source, size, why),
+                Ok(bytes) => {
+                    if (bytes.len() as u64) < size {
+                        self.leave_out(source.clone(), size, format!("all but the last {} bytes", bytes.len()));
+                    }
+                    let readable = here.join(found.len().to_string());
+                    fs::write(&readable, bytes)?;
+                    let parts: Vec<String> = path.iter().map(encoded).collect();
+                    let path = format!("host-files/{}/{}", encoded(node.name.as_ref()), parts.join("/"));
+                    found.push(Found { source, metadata: readable.metadata()?, readable, path });
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Lists files level by level, so that a large data directory does not hide the log of another node.
@@ -203,7 +240,7 @@ impl Files {
 impl Drop for Files {
     fn drop(&mut self) {
         // What stays is removed with its run.
-        let _ = self.staging.as_ref().map(fs::remove_dir_all);
+        self.staging.iter().chain(&self.fetched).for_each(|directory| drop(fs::remove_dir_all(directory)));
     }
 }
 
@@ -263,11 +300,6 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
         let is_written = !is_virtual && metadata.is_file() && metadata.modified().ok()? >= node.since;
         is_written.then_some(Found { source, readable, path, metadata })
     })
-}
-
-fn is_log(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))
 }
 
 /// Percent-encodes what GitHub's upload action refuses in a name, and a leading dot, for which it omits a file.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::error::{HostFailure, HostFault};
-use crate::files::CopiedFile;
+use crate::files::{CopiedFile, FetchedFile};
 use crate::ip::HostAddress;
 use crate::options::StartOptions;
 use crate::process::{self, SpawnRequest, Spawned};
@@ -45,6 +45,10 @@ impl HostConnection {
 pub(crate) enum Stay {}
 
 impl Stay {
+    pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
+        match *self {}
+    }
+
     pub(crate) fn of(_: &Arc<StartOptions>) -> Option<Self> {
         None
     }

@@ -2,6 +2,7 @@
 
 mod connection;
 mod directory;
+mod fetch;
 mod files;
 mod greeting;
 mod launcher;

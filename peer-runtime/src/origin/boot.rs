@@ -227,6 +227,7 @@ pub(super) async fn begin(
     let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (shared, ends) = PeerShared::new(Parts {
+        directory: spec.directory.clone(),
         name: Arc::clone(name),
         node,
         process: Arc::clone(&spawned.process),

@@ -5,6 +5,7 @@ use std::time::{Instant, SystemTime};
 
 use super::shared::PeerShared;
 use crate::cargo;
+use crate::host::Stay;
 use crate::name;
 use crate::options::EnvValue;
 use crate::state::PeerState;
@@ -14,6 +15,8 @@ pub(crate) struct Footprint {
     pub(crate) name: String,
     /// `None` on another host.
     pub(crate) pid: Option<u32>,
+    /// Its host and its directory there, if the option `on` names the host.
+    pub(crate) far: Option<(Stay, PathBuf)>,
     pub(crate) state: PeerState,
     /// When it had this state.
     pub(crate) at: Instant,
@@ -45,6 +48,7 @@ impl Footprint {
             pid: (shared.process.is_here() && shared.check_here("").is_ok()).then(|| shared.os_pid()),
             is_of_workspace: shared.command_line.iter().map(PathBuf::from).filter(|path| path.is_file()).any(is_built),
             shares_output: !shared.options.relays_console(),
+            far: shared.stay().zip(shared.directory.as_ref().map(PathBuf::from)),
             state,
             at,
             since: SystemTime::now() - shared.since.elapsed() - FILE_TIME,

@@ -68,6 +68,8 @@ pub(crate) struct PeerShared {
     pub(super) has_halted: AtomicBool,
     /// Set from the end of its console until it proves that its TCP connection is still open.
     pub(super) is_link_in_doubt: AtomicBool,
+    /// The path of its own directory, on its host.
+    pub(super) directory: Option<OsString>,
     status: Mutex<Status>,
     pub(super) gone: watch::Sender<bool>,
     pub(super) calls: PendingCalls,
@@ -98,6 +100,7 @@ pub(crate) struct PeerShared {
 }
 
 pub(super) struct Parts {
+    pub(super) directory: Option<OsString>,
     pub(super) name: Arc<str>,
     /// Its full name, until it reports its own.
     pub(super) node: String,
@@ -117,6 +120,7 @@ impl PeerShared {
         let awaits_both = parts.options.program.is_none() && parts.options.ready.is_some();
         let shared = Self {
             name: parts.name,
+            directory: parts.directory,
             node: Mutex::new(parts.node),
             hello: OnceLock::new(),
             os_pid: AtomicU32::new(parts.process.pid),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::crash::CrashReport;
 use super::keeper::{ProcessEvent, ProcessRequest};
+use crate::files::FetchedFile;
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
@@ -66,6 +67,11 @@ pub(crate) enum ToRelay {
         path: OsString,
         mode: u32,
     },
+    /// Asks for the files in the directory of a node. Answered with `Fetched`.
+    Fetch {
+        number: u64,
+        directory: OsString,
+    },
     /// The last message: the connection does not end by accident.
     End,
     /// Answered with `Spawned`. The origin chooses the number `process`.
@@ -114,6 +120,10 @@ pub(crate) enum FromRelay {
     Written {
         number: u64,
         outcome: Result<(), String>,
+    },
+    Fetched {
+        number: u64,
+        files: Vec<FetchedFile>,
     },
     /// Where the process crashed. Comes between its `Exited` and its `Gone`.
     Crashed {

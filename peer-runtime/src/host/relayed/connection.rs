@@ -19,7 +19,7 @@ use super::network;
 use super::programs::Programs;
 use super::trunk::{self, Trunk, TrunkEnd};
 use crate::error::{HostFailure, HostFault};
-use crate::files::{self, CopiedFile};
+use crate::files::{self, CopiedFile, FetchedFile};
 use crate::io_thread;
 use crate::ip::{self, HostAddress};
 use crate::launch::{self, PLACEMENT};
@@ -64,6 +64,7 @@ pub(crate) struct HostConnection {
     is_finishing: AtomicBool,
     programs: Programs,
     files: Files,
+    fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
     next: AtomicU64,
     /// `None` once the connection is lost.
     entries: Mutex<Option<HashMap<u64, Entry>>>,
@@ -82,6 +83,7 @@ impl HostConnection {
             is_finishing: AtomicBool::new(false),
             programs: Programs::default(),
             files: Files::default(),
+            fetches: Mutex::default(),
             next: AtomicU64::new(1),
             entries: Mutex::new(Some(HashMap::new())),
         });
@@ -104,6 +106,7 @@ impl HostConnection {
         let entries = self.entries.lock().take().unwrap_or_default();
         self.trunk.close();
         self.files.close();
+        self.fetches.lock().clear();
         upkeep.abort();
         let ended = match end {
             TrunkEnd::Silent => None,
@@ -180,6 +183,14 @@ impl HostConnection {
             transfer.add(number, directory.join(to), mode, &content).await?;
         }
         transfer.finish().await
+    }
+
+    /// Asks for the files in a directory there.
+    pub(super) fn fetch(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
+        let (number, (answer, files)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        self.fetches.lock().insert(number, answer);
+        self.trunk.control(ToRelay::Fetch { number, directory: directory.into() });
+        files
     }
 
     /// Removes the directory there of the test whose directory on this machine would be `here`, or keeps it. Returns its
@@ -292,6 +303,10 @@ impl HostConnection {
             FromRelay::Written { number, outcome } => {
                 self.trunk.close_window(PipeId { process: number, pipe: Pipe::Input });
                 self.files.is_written(number, outcome);
+            }
+            // The caller may have given up.
+            FromRelay::Fetched { number, files } => {
+                drop(self.fetches.lock().remove(&number).map(|answer| answer.send(files)))
             }
             FromRelay::Crashed { process, report } => {
                 if let Some(process) = self.running(process) {

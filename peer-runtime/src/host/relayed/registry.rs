@@ -12,6 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::error::HostFailure;
+use crate::files::FetchedFile;
 use crate::mutex::Mutex;
 use crate::options::{Host, Launcher, StartOptions};
 use crate::process::{self, SpawnRequest, Spawned};
@@ -146,6 +147,11 @@ impl Stay {
 
     pub(crate) fn has_own_dir(&self) -> bool {
         self.has_own_dir
+    }
+
+    /// The files in a directory of its host; `None` if the connection is lost.
+    pub(crate) async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
+        existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
     }
 
     /// Removes the host that the peer has for itself, if any, and waits until it is gone.

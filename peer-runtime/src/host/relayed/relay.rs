@@ -14,6 +14,7 @@ use rustix::termios::{self, OptionalActions};
 use tokio::sync::{mpsc, watch};
 
 use super::directory::{self, Directory};
+use super::fetch;
 use super::network;
 use super::trunk::Trunk;
 use crate::io_thread;
@@ -165,6 +166,12 @@ impl Relay {
                     // Fails if something still writes there. The end of the relay tries again.
                     drop(tokio::task::spawn_blocking(move || resources::remove(&removed)));
                 }
+            }
+            ToRelay::Fetch { number, directory } => {
+                let trunk = Arc::clone(&self.trunk);
+                tokio::task::spawn_blocking(move || {
+                    trunk.control(FromRelay::Fetched { number, files: fetch::read(directory.as_ref()) })
+                });
             }
             ToRelay::End => drop(self.directory.lock().as_mut().map(Directory::ends_in_order)),
             ToRelay::Spawn { process, spawn } => drop(io_thread::spawn(Arc::clone(self).spawn(process, spawn))),
