@@ -8,8 +8,9 @@ use peer::prelude::*;
 use crate::failures::{FAILED, INFRASTRUCTURE, fails};
 use crate::installed::{installed, installed_by};
 use crate::kills;
-use crate::machine::{needs_root, wrap_in};
+use crate::machine::wrap_in;
 use crate::placed;
+use crate::sshd::needs_root;
 use crate::support::*;
 use crate::survivors::drive;
 

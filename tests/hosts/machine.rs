@@ -1,17 +1,9 @@
-//! Prepares this machine for a test.
+//! Wraps the programs of this machine for a test.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use crate::support::*;
-
-/// Ignores the test unless root runs it. With `CI`, the test fails instead.
-pub(crate) fn needs_root(to: &str) {
-    if !rustix::process::geteuid().is_root() {
-        assert!(std::env::var_os("CI").is_none(), "only root may {to}");
-        peer::skip(format!("only root may {to}"));
-    }
-}
 
 /// Returns a `PATH` in which `program` first runs `script`, and then the real program of `path`.
 pub(crate) fn wrap_in(path: &str, program: &str, script: &str) -> peer::Result<String> {

@@ -8,9 +8,9 @@ use peer::prelude::*;
 
 use crate::installed::installed;
 use crate::kills::{self, Origin};
-use crate::machine::needs_root;
 use crate::machine::wrap;
 use crate::placed;
+use crate::sshd::needs_root;
 use crate::support::*;
 use crate::survivors::drive;
 

@@ -9,7 +9,6 @@ use std::process::{Child, Command, Stdio};
 use peer::prelude::*;
 
 use crate::installed::installed;
-use crate::machine::needs_root;
 
 /// Runs the server in a mount namespace, where the users exist and `/run` is empty.
 const IN_NAMESPACE: &str = "set -e
@@ -183,5 +182,13 @@ impl Drop for Sshd {
         let _ = self.server.kill(); // Fails if it has ended.
         let _ = self.server.wait();
         let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// Ignores the test unless root runs it. With `CI`, the test fails instead.
+pub(crate) fn needs_root(to: &str) {
+    if !rustix::process::geteuid().is_root() {
+        assert!(std::env::var_os("CI").is_none(), "only root may {to}");
+        peer::skip(format!("only root may {to}"));
     }
 }

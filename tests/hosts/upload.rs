@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use peer::prelude::*;
 
 use crate::installed::installed;
-use crate::machine::needs_root;
 use crate::same;
+use crate::sshd::needs_root;
 use crate::support::*;
 
 /// A host with an empty cache. `script` changes the host, and runs `"$@"`.
