@@ -149,7 +149,9 @@ mod in_slurm {
         command.env("SLURM_CONF", slurm.configuration());
         let words = [crate::failures::INFRASTRUCTURE, "within 2s", "queued and waiting", "PEER_HOST_TIMEOUT"];
         run(command.env("PEER_HOST_TIMEOUT", "2 S")).failed().says(&words);
-        run(command.env("PEER_HOST_TIMEOUT", "soon")).failed().says(&["PEER_HOST_TIMEOUT is `soon`"]);
+        let refused = run(command.env("PEER_HOST_TIMEOUT", "soon"));
+        assert_eq!(refused.code, Some(2));
+        refused.says(&["PEER_HOST_TIMEOUT is `soon`"]);
         kills::becomes_empty(|| slurm.jobs("queued")).await
     }
 

@@ -3,6 +3,7 @@
 use std::os::fd::IntoRawFd;
 
 /// Performs the steps, which spaces separate.
+#[expect(clippy::disallowed_methods, reason = "one step is to exit")]
 pub fn perform(steps: &str) {
     for step in steps.split_whitespace() {
         // SAFETY: none. These steps break the process on purpose.
