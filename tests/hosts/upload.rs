@@ -13,6 +13,10 @@ use crate::support::*;
 /// A host with an empty cache. `script` changes the host, and runs `"$@"`.
 fn host(script: &str) -> peer::Result<Host> {
     needs_root("change mounts");
+    installed("mount", "mount");
+    if run(command("unshare").args(["--mount", "true"])).code != Some(0) {
+        skip("mount namespaces are refused, as in a container without privileges");
+    }
     let script = format!("cd \"$0\"; export XDG_CACHE_HOME=\"$0/a cache\"; {script}");
     Ok(Host::command(("unshare", ["--mount", "sh", "-ec", &script])).args([priv_dir()?]))
 }
