@@ -21,7 +21,7 @@ scratch() {
     (cd "$work/$1" && cargo fetch --quiet)
 }
 
-scratch floor 'tokio = { version = "1.54.1", default-features = false, features = ["rt", "net", "macros"] }
+scratch floor 'tokio = { version = "1", default-features = false, features = ["rt", "net", "macros"] }
 serde = { version = "1", features = ["derive"] }' <<'RUST'
 #[tokio::test]
 async fn adds_up() {
