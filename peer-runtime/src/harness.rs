@@ -2,6 +2,8 @@
 //! left. `report` turns events into text. `cli` and `stock` connect `run` with `report`.
 
 #[cfg(feature = "harness")]
+mod bundle;
+#[cfg(feature = "harness")]
 mod cli;
 mod declare;
 mod event;

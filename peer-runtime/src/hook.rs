@@ -3,25 +3,25 @@
 use std::sync::Arc;
 
 #[cfg(feature = "erlang")]
-use crate::dist;
+use crate::distribution;
 #[cfg(feature = "test")]
 use crate::harness;
-use crate::host;
-use crate::keeper;
-use crate::launch::{MAIN, SELF};
-use crate::loader;
 use crate::node;
-use crate::process;
+use crate::os;
+use crate::os::loader;
+use crate::process::client;
+use crate::process::host;
+use crate::process::keeper;
+use crate::process::launch::{MAIN, SELF};
 #[cfg(feature = "test")]
-use crate::registry;
+use crate::protocol::registry;
+use crate::protocol::wire::keeper::KEEPER;
 use crate::scope;
-use crate::sys;
-use crate::wire::keeper::KEEPER;
 
-sys::before_main!(before_main);
+os::before_main!(before_main);
 
 /// Runs in every process that links this crate, so it must cost little in a process that is neither.
-fn before_main(start: &sys::Start) {
+fn before_main(start: &os::Start) {
     // Keeps this text in the executable: an origin searches for it if a process does not become a node.
     std::hint::black_box(MAIN);
     let args: Vec<_> = std::env::args_os().collect();
@@ -31,19 +31,19 @@ fn before_main(start: &sys::Start) {
     }
     host::serve_if_asked(&args);
     #[cfg(feature = "erlang")]
-    dist::serve(node::otp::Served);
+    distribution::serve(node::erlang::Served);
     // Registered first, so they run last, the second one before the first.
-    sys::at_exit(process::end_keeper);
-    sys::at_exit(host::leave_all);
+    os::at_exit(client::end_keeper);
+    os::at_exit(host::leave_all);
     let is_test = is_test_executable();
     let Some(at) = args.iter().position(|arg| arg == SELF || arg == MAIN) else {
         #[cfg(feature = "erlang")]
-        if !is_test && let Some(prepared) = node::otp::prepare(&args, start, Arc::new(scope::root().clone())) {
+        if !is_test && let Some(prepared) = node::erlang::prepare(&args, start, Arc::new(scope::root().clone())) {
             return node::keep(prepared);
         }
         if is_test {
             scope::has_no_root();
-            process::run_by(std::os::unix::process::parent_id());
+            client::run_by(std::os::unix::process::parent_id());
         }
         return;
     };

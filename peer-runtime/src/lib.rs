@@ -14,64 +14,26 @@ compile_error!(
      code that runs there. Build the tests for a target such as `x86_64-unknown-linux-gnu`"
 );
 
-mod barrier;
-mod bounded_log;
-mod cargo;
-mod codec;
-mod elf;
-mod error;
-mod eventually;
-mod failure;
-mod files;
-mod io_thread;
-mod ip;
-mod leak;
-mod mailbox;
-mod mutex;
-mod name;
-mod options;
-mod owner;
-mod panic;
-mod reason;
-mod sanitize;
-mod secure_dir;
-mod setting;
-mod stack_frame;
-mod state;
-mod threads;
-mod timeouts;
-mod truncate;
-mod unexpected_exit;
+mod util;
+
+mod os;
 
 #[cfg(feature = "erlang")]
 mod term;
 
-mod sys;
-mod wire;
+mod diag;
 
 #[cfg(feature = "erlang")]
-mod dist;
+mod distribution;
 
-mod loader;
+mod api;
 
-#[cfg(feature = "stacks")]
-mod tracer;
-
-mod stacks;
-
-mod awaits;
-mod tree;
+mod protocol;
 
 mod resources;
+mod stacks;
 
-mod keeper;
-mod launch;
-mod link;
 mod process;
-
-mod host;
-
-mod registry;
 
 pub mod node;
 mod origin;
@@ -79,13 +41,8 @@ mod origin;
 mod scope;
 
 #[cfg(feature = "test")]
-mod slots;
-
-#[cfg(feature = "harness")]
-mod bundle;
-
-#[cfg(feature = "test")]
 mod harness;
+
 mod hook;
 
 #[cfg(any(test, fuzzing))]
@@ -94,7 +51,7 @@ pub mod fuzz;
 #[doc(hidden)]
 pub mod private;
 
-pub use barrier::Barrier;
+pub use api::barrier::Barrier;
 /// Erlang: its terms, its nodes, and this process as one of them.
 ///
 /// ```
@@ -105,28 +62,30 @@ pub use barrier::Barrier;
 /// ```
 #[cfg(feature = "erlang")]
 pub mod erlang {
-    pub use crate::dist::{Caller, Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node};
-    pub use crate::error::{Class, Exception};
-    pub use crate::node::otp::{own_node, raise};
-    pub use crate::options::Erlang;
+    pub use crate::api::options::Erlang;
+    pub use crate::diag::error::{Class, Exception};
+    pub use crate::distribution::{
+        Caller, Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node,
+    };
+    pub use crate::node::erlang::{own_node, raise};
     pub use crate::origin::Eval;
     pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
 }
-pub use error::Error;
-pub use eventually::{Look, eventually};
-pub use failure::{Failure, Result};
-#[cfg(feature = "test")]
-pub use harness::{Member, Rank, TestStatus, comment, skip};
-pub use mailbox::{Address, Mailbox, Recipient};
-pub use name::random_name;
-pub use options::{
+pub use api::eventually::{Look, eventually};
+pub use api::mailbox::{Address, Mailbox, Recipient};
+pub use api::options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
     Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
+pub use diag::error::Error;
+pub use diag::failure::{Failure, Result};
+pub use diag::panic::RemotePanic;
+pub use diag::reason::Reason;
+pub use diag::state::PeerState;
+#[cfg(feature = "test")]
+pub use harness::{Member, Rank, TestStatus, comment, skip};
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
-pub use panic::RemotePanic;
-pub use reason::Reason;
-pub use registry::RemoteFn;
+pub use protocol::registry::RemoteFn;
 pub use scope::{Entered, Nodes, Scope, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
-pub use state::PeerState;
-pub use timeouts::UNLIMITED;
+pub use util::name::random_name;
+pub use util::timeouts::UNLIMITED;

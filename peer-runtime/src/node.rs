@@ -15,10 +15,10 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::codec::Encoding;
-use crate::mailbox::{Message, Recipient};
-use crate::name;
-use crate::sys;
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Message, Recipient};
+use crate::os;
+use crate::util::name;
 
 mod async_call;
 mod async_runtime;
@@ -28,14 +28,14 @@ mod call;
 mod debugger;
 mod descriptors;
 #[cfg(feature = "erlang")]
-mod distribution;
+pub(crate) mod erlang;
 mod halt;
 mod input;
 mod lead;
-#[cfg(feature = "erlang")]
-pub(crate) mod otp;
 mod runtime;
 mod serve;
+#[cfg(feature = "erlang")]
+mod tunnel;
 
 #[cfg(feature = "test")]
 pub(crate) use async_call::RANK;
@@ -151,7 +151,7 @@ pub fn name() -> String {
 /// assert!(peer::node::ip().is_loopback());
 /// ```
 pub fn ip() -> IpAddr {
-    crate::ip::own()
+    crate::api::ip::own()
 }
 
 /// The address of a port of this process, at its [`ip`].
@@ -234,7 +234,7 @@ impl Origin {
     /// console says why.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         if let Some(node) = runtime::get() {
-            let encoding = if node.spec.build == sys::build_id() { Encoding::Postcard } else { node.names_encoding() };
+            let encoding = if node.spec.build == os::build_id() { Encoding::Postcard } else { node.names_encoding() };
             match Message::new(to.into().0, encoding, &message) {
                 Ok(message) => node.post(&message, true),
                 Err(fault) => node.note(&format!("dropped a message to the origin: cannot encode it: {fault}")),

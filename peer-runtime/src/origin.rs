@@ -1,6 +1,6 @@
 //! The origin's side: one control process per peer, and the handle to it.
 //!
-//! It knows nodes only by the protocol, and scopes only as the [`Owner`](crate::owner::Owner) of a peer.
+//! It knows nodes only by the protocol, and scopes only as the [`Owner`](crate::api::owner::Owner) of a peer.
 
 mod address;
 mod backtraces;
@@ -20,7 +20,6 @@ mod faults;
 mod footprint;
 mod handle;
 mod heartbeat;
-mod history;
 pub(crate) mod last_output;
 mod leaks;
 mod lifecycle;
@@ -34,6 +33,7 @@ mod release;
 mod send;
 mod shared;
 mod status;
+mod timeline;
 
 pub(crate) use backtraces::attach;
 pub use boot::Start;

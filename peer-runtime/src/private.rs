@@ -2,6 +2,7 @@
 
 pub use linkme;
 
+pub use crate::api::options::{Argument, Connection, Crashes, Displayed, PeerDown, StartOptions};
 #[cfg(feature = "harness")]
 pub use crate::harness::main;
 #[cfg(feature = "test")]
@@ -10,8 +11,7 @@ pub use crate::harness::{
     Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended, outcome, run,
     run_test,
 };
-pub use crate::options::{Argument, Connection, Crashes, Displayed, PeerDown, StartOptions};
-pub use crate::registry::{
+pub use crate::protocol::registry::{
     Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,
 };
 pub use crate::scope::{ct_peer, ct_peer_name, ct_peer_name_of};

@@ -3,6 +3,8 @@
 mod ports;
 mod priv_dir;
 mod priv_dir_name;
+#[cfg(feature = "test")]
+pub(crate) mod slots;
 
 use ports::Ports;
 use priv_dir::PrivDir;

@@ -4,6 +4,7 @@
 //! to name their frames, works on the copy. `inspect` reads tasks while the nodes run, and `evidence` ranks them.
 //! Without the feature `stacks`, nothing is sampled.
 
+pub(crate) mod awaits;
 #[cfg(not(feature = "stacks"))]
 mod none;
 #[cfg(feature = "stacks")]

@@ -4,7 +4,7 @@ use proc_macro2::{Delimiter, TokenTree};
 
 use crate::source::{Source, Violations, each_place, files, is_ident, line, qualifier, rust, rust_in};
 
-/// Finds `unsafe`, in any of its forms, outside of `peer-runtime/src/sys`.
+/// Finds `unsafe`, in any of its forms, outside of `peer-runtime/src/os`.
 pub(crate) fn unsafe_outside_sys() -> Violations {
     let mut violations = Violations::default();
     for file in rust() {
@@ -15,7 +15,7 @@ pub(crate) fn unsafe_outside_sys() -> Violations {
         let with_tests = !file.path.starts_with("peer-macros/");
         each_place(&file.tokens(), with_tests, &mut |tokens, at| {
             if is_ident(tokens.get(at), "unsafe") {
-                let remedy = "put it behind a safe function in peer-runtime/src/sys";
+                let remedy = "put it behind a safe function in peer-runtime/src/os";
                 violations.add(&file.path, line(&tokens[at]), "`unsafe` outside sys", remedy);
             }
         });
@@ -27,7 +27,7 @@ pub(crate) fn unsafe_outside_sys() -> Violations {
 pub(crate) fn durations_outside_timeouts() -> Violations {
     let mut violations = Violations::default();
     for file in rust_in("peer-runtime/src/") {
-        if file.path == "peer-runtime/src/timeouts.rs" || file.is_unit_tests() {
+        if file.path == "peer-runtime/src/util/timeouts.rs" || file.is_unit_tests() {
             continue;
         }
         each_place(&file.tokens(), false, &mut |tokens, at| {
@@ -42,7 +42,7 @@ pub(crate) fn durations_outside_timeouts() -> Violations {
                     &file.path,
                     line(&tokens[at]),
                     format_args!("`Duration::{function}` of a literal"),
-                    "give it a name and a sentence about what it waits for in peer-runtime/src/timeouts.rs",
+                    "give it a name and a sentence about what it waits for in peer-runtime/src/util/timeouts.rs",
                 );
             }
         });
@@ -124,7 +124,7 @@ pub(crate) fn commands_outside_process() -> Violations {
         }
         each_place(&file.tokens(), false, &mut |tokens, at| {
             if is_ident(tokens.get(at), "new") && qualifier(tokens, at).as_deref() == Some("Command") {
-                let remedy = "ask peer-runtime/src/process.rs, which also ends what it starts";
+                let remedy = "ask peer-runtime/src/process/client.rs, which also ends what it starts";
                 violations.add(&file.path, line(&tokens[at]), "starts a process by itself", remedy);
             }
         });

@@ -1,8 +1,8 @@
 //! The path of a node's output to the lines of the console: no line is lost, and memory is bounded.
 
 use super::stream::{Cuts, checked};
+use crate::diag::panic::{Listed, logged, users_location};
 use crate::origin::last_output::Tail;
-use crate::panic::{Listed, logged, users_location};
 use crate::scope::console::Console;
 
 /// The frame limit: as long as a frame that a test would send.

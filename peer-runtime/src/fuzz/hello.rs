@@ -1,9 +1,9 @@
 //! The hello of a caller: the origin accepts it only with the right token.
 
 use super::stream::Cuts;
-use crate::link::handshake::{Handshake, Progress, read_hello};
-use crate::wire::MAGIC;
-use crate::wire::frame::ROOM;
+use crate::protocol::link::handshake::{Handshake, Progress, read_hello};
+use crate::protocol::wire::MAGIC;
+use crate::protocol::wire::frame::ROOM;
 
 /// The token; not UTF-8, so that no name can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";

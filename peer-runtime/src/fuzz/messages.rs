@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::codec::Encoding;
-use crate::wire::first_edition;
-use crate::wire::message::{self, ToOrigin, ToPeer};
+use crate::api::codec::Encoding;
+use crate::protocol::wire::first_edition;
+use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
 
 /// A macro, because messages borrow from bytes with different lifetimes.
 macro_rules! check {

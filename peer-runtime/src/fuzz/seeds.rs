@@ -6,15 +6,15 @@ use serde::Serialize;
 
 use super::hello::TOKEN;
 use super::messages::Payload;
-use crate::barrier::{Broken, Members, Verdict};
-use crate::codec::Encoding;
-use crate::error::Break;
-use crate::mailbox::Target;
-use crate::panic::caught;
-use crate::reason::Reason;
-use crate::timeouts::{BARRIER, UNLIMITED};
-use crate::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
-use crate::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use crate::api::barrier::{Broken, Members, Verdict};
+use crate::api::codec::Encoding;
+use crate::api::mailbox::Target;
+use crate::diag::error::Break;
+use crate::diag::panic::caught;
+use crate::diag::reason::Reason;
+use crate::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
+use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use crate::util::timeouts::{BARRIER, UNLIMITED};
 
 /// Inputs for the target of this name.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {

@@ -1,8 +1,8 @@
 //! Streams of frames and text: the receiver finds what was sent, however the bytes are split into reads.
 
-use crate::wire::frame::{Item, ROOM, Stream};
-use crate::wire::message::{self, ToOrigin};
-use crate::wire::{FRAME_LIMIT, MAGIC};
+use crate::protocol::wire::frame::{Item, ROOM, Stream};
+use crate::protocol::wire::message::{self, ToOrigin};
+use crate::protocol::wire::{FRAME_LIMIT, MAGIC};
 
 const LIMITS: [usize; 8] = [0, 1, 100, 1024, 16 << 10, 100_000, FRAME_LIMIT, u32::MAX as usize];
 

@@ -6,9 +6,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::messages::Payload;
-use crate::dist::flags;
+use crate::distribution::flags;
+use crate::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large};
 use crate::term::{self, Atom, Charlist, Term};
-use crate::wire::otp::{Decoder, Framing, read_to_origin, too_large};
 
 /// A type like those of users, with what the payload of messages does not have.
 #[derive(Debug, Default, Serialize, Deserialize)]

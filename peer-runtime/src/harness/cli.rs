@@ -16,11 +16,11 @@ use super::report::{self, ExitGuard, ReportSettings};
 use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::{self, Settings};
-use crate::failure;
-use crate::launch;
-use crate::panic::{self, PanicOutput};
+use crate::diag::failure;
+use crate::diag::panic::{self, PanicOutput};
+use crate::process::launch;
+use crate::resources::slots;
 use crate::scope;
-use crate::slots;
 
 mod args;
 mod hints;

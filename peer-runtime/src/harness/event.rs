@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use super::declare::Test;
 use super::outcome::{AttemptOutcome, Blocked, Verdict};
-use crate::leak::Leak;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::leak::Leak;
+use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
-use crate::slots::Wait;
-use crate::unexpected_exit::UnexpectedExit;
 
 /// How many bytes of output may wait to be shown. Further lines are dropped, so that a stuck reader blocks no test.
 const OUTPUT_QUEUE: usize = 16 << 20;

@@ -1,16 +1,16 @@
 //! The outcomes of tests and hooks, as data.
 
 mod attempt;
-mod fault;
 mod first_cause;
 mod node_panics;
 mod peers;
+mod problem;
 mod rank_failure;
 mod verdict;
 
 pub(crate) use attempt::{AttemptOutcome, Blocked};
-pub(crate) use fault::{Fault, PanicFault};
 pub(crate) use first_cause::FirstCause;
 pub(crate) use peers::{FunctionPlace, Peers};
+pub(crate) use problem::{Fault, PanicFault};
 pub(crate) use rank_failure::{RankCause, RankError, RankFailure};
 pub(crate) use verdict::{SkippedBy, Verdict, passes};

@@ -5,8 +5,8 @@ use std::sync::Once;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::report;
-use crate::io_thread;
-use crate::threads;
+use crate::util::io_thread;
+use crate::util::threads;
 
 /// Watches the signal from now on. Without it, the signal ends the process.
 pub(super) fn watch() {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::event::Running;
-use crate::mutex::Mutex;
+use crate::util::mutex::Mutex;
 
 /// The path of each test and hook, and its newest attempt.
 static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());

@@ -2,10 +2,10 @@
 //!
 //! An invalid value is an error: a typo must not lift a limit.
 
-use crate::launch;
-use crate::setting;
-use crate::slots;
-use crate::timeouts::debugged;
+use crate::process::launch;
+use crate::resources::slots;
+use crate::util::setting;
+use crate::util::timeouts::debugged;
 
 /// Settings from the command line, or else from the environment.
 #[derive(Clone, Copy, Debug, Default)]

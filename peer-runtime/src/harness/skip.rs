@@ -3,12 +3,12 @@
 use std::panic::resume_unwind;
 
 use super::everywhere;
-use crate::error::Error;
-use crate::options::StartOptions;
+use crate::api::options::StartOptions;
+use crate::diag::error::Error;
+use crate::diag::panic::Skip;
 use crate::origin::Peer;
-use crate::panic::Skip;
 use crate::scope;
-use crate::truncate;
+use crate::util::truncate;
 
 /// Skips the test or the init that calls it, for the reason `why`; Common Test's `{skip, Reason}`.
 ///

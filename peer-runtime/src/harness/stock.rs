@@ -13,12 +13,12 @@ use super::report::{self, Libtest};
 use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::Settings;
-use crate::failure;
-use crate::launch;
-use crate::name;
-use crate::panic::{self, PanicOutput};
+use crate::diag::failure;
+use crate::diag::panic::{self, PanicOutput};
+use crate::process::launch;
+use crate::resources::slots;
 use crate::scope;
-use crate::slots;
+use crate::util::name;
 
 #[cfg(feature = "harness")]
 mod termination;

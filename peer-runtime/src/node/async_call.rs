@@ -7,10 +7,10 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::runtime::Handle;
 
-use crate::awaits;
-use crate::mutex::Mutex;
-use crate::panic::{self, RemotePanic};
-use crate::registry::CallResult;
+use crate::diag::panic::{self, RemotePanic};
+use crate::protocol::registry::CallResult;
+use crate::stacks::awaits;
+use crate::util::mutex::Mutex;
 
 pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
 /// The answer of a function, or its panic.

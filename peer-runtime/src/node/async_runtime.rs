@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use tokio::runtime::Runtime;
 
-use crate::sys;
-use crate::threads::CALL_STACK;
+use crate::os;
+use crate::util::threads::CALL_STACK;
 
 /// The most blocking threads. They run calls that arrive by distribution, and no call may have to wait for another one.
 const BLOCKING: usize = 1 << 20;
@@ -25,7 +25,7 @@ pub(super) fn get() -> Result<&'static Runtime, String> {
             .thread_name("peer-node")
             .thread_stack_size(CALL_STACK)
             .max_blocking_threads(BLOCKING)
-            .on_thread_start(sys::watch_this_thread)
+            .on_thread_start(os::watch_this_thread)
             .build()
             .map_err(|error| format!("the node cannot start a tokio runtime: {error}"))
     });

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::runtime;
-use crate::barrier::{AnswerFn, Arrival, BarrierGate, Verdict, Who};
-use crate::mutex::Mutex;
-use crate::wire::message::ToOrigin;
+use crate::api::barrier::{AnswerFn, Arrival, BarrierGate, Verdict, Who};
+use crate::protocol::wire::message::ToOrigin;
+use crate::util::mutex::Mutex;
 
 /// The waits of this process, by the id of the arrival.
 static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());

@@ -4,19 +4,22 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::runtime::NodeRuntime;
 use super::{debugger, descriptors, halt, input};
-use crate::link::blocking::{self, Incoming, Outgoing};
-use crate::mutex::Mutex;
-use crate::name;
-use crate::owner::PeerEvents;
-use crate::sys;
-use crate::timeouts::{self, CONNECT, Deadline, HEARTBEATS_MISSED};
-use crate::wire::frame::Stream;
-use crate::wire::message::{self, BootSpec, Connect, ToOrigin, ToPeer};
-use crate::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use crate::api::owner::PeerEvents;
+use crate::os;
+use crate::protocol::link::blocking::{self, Incoming, Outgoing};
+use crate::protocol::wire::frame::Stream;
+use crate::protocol::wire::message::{self, BootSpec, Connect, ToOrigin, ToPeer};
+use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use crate::util::mutex::Mutex;
+use crate::util::name;
+use crate::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
+
+/// In a node: until the origin's TCP port has answered.
+const CONNECT: Duration = Duration::from_secs(10);
 
 /// A node that has its boot specification and its descriptors, but has not sent its hello.
 pub(crate) struct Prepared {
@@ -29,7 +32,7 @@ pub(crate) struct Prepared {
     pub(super) owner: Arc<dyn PeerEvents>,
     /// Set if the origin is a node of Erlang.
     #[cfg(feature = "erlang")]
-    pub(super) otp: Option<super::otp::OtpNode>,
+    pub(super) otp: Option<super::erlang::OtpNode>,
 }
 
 /// Set before main in a node that also runs its main; taken when main enters.
@@ -124,10 +127,10 @@ impl Prepared {
         let hello = ToOrigin::Hello {
             protocol: PROTOCOL,
             token: spec.token,
-            build: sys::build_id(),
+            build: os::build_id(),
             os_pid: std::process::id(),
             host: &own_host,
-            home: crate::mailbox::home(),
+            home: crate::api::mailbox::home(),
         };
         let hello = [MAGIC, &*message::small(&hello)].concat();
         let out = match (&spec.connect, frames) {
@@ -145,8 +148,8 @@ impl Prepared {
             }
             #[cfg(feature = "erlang")]
             (Connect::Distribution { origin, cookie, epmd_port }, _) => {
-                let options = crate::dist::node().name(&*spec.name).cookie(cookie).epmd_port(*epmd_port);
-                let (read, write) = super::distribution::connect(options, origin)?;
+                let options = crate::distribution::node().name(&*spec.name).cookie(cookie).epmd_port(*epmd_port);
+                let (read, write) = super::tunnel::connect(options, origin)?;
                 incoming.fd = read;
                 write
             }

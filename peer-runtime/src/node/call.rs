@@ -5,14 +5,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::async_call::{self, AsyncCall};
 use super::async_runtime;
 use super::runtime::NodeRuntime;
-use crate::codec;
-use crate::panic;
-use crate::registry::{self, EncodedCall, Handler};
-use crate::sys;
-use crate::threads;
-use crate::truncate;
-use crate::wire::frame;
-use crate::wire::message::{self, Function, Refusal, ToOrigin};
+use crate::api::codec;
+use crate::diag::panic;
+use crate::os;
+use crate::protocol::registry::{self, EncodedCall, Handler};
+use crate::protocol::wire::frame;
+use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
+use crate::util::threads;
+use crate::util::truncate;
 
 /// More than the header of an answer needs, in bytes.
 const MARGIN: usize = 64;
@@ -28,7 +28,7 @@ pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
 pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Function<'_>, arguments: &[u8]) -> bool {
     #[cfg(feature = "erlang")]
     if node.otp.is_some() {
-        return super::otp::run(node, seq, function, arguments);
+        return super::erlang::run(node, seq, function, arguments);
     }
     let outcome = same_build(node, function).and_then(|()| registry::find(function)).and_then(|found| {
         let mut out = Vec::with_capacity(64);
@@ -58,7 +58,7 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
 /// Refuses a typed call from another build: it could mean another function, or other types.
 fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
     match function {
-        Function::Typed(_) if node.spec.build != sys::build_id() => {
+        Function::Typed(_) if node.spec.build != os::build_id() => {
             Err((Refusal::Undef, "the node and its origin run different executables: call it with `apply`".to_owned()))
         }
         _ => Ok(()),

@@ -6,7 +6,7 @@ use std::thread;
 
 use rustix::process::{PTracer, set_ptracer};
 
-use crate::timeouts::{LOOK_AGAIN, debugged};
+use crate::util::timeouts::{LOOK_AGAIN, debugged};
 
 /// Waits for a debugger if `PEER_DEBUG` is a part of the name of this node. Runs before main, so that the debugger can set
 /// breakpoints.

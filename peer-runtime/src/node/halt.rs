@@ -2,17 +2,22 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use rustix::process::Signal;
 use tokio::sync::Semaphore;
 
 use super::descriptors;
 use super::runtime::{self, NodeRuntime};
-use crate::mutex::{Condvar, Mutex};
-use crate::panic;
-use crate::sys;
-use crate::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN, PLAN_OF_MAIN};
-use crate::wire::message::{self, ToOrigin};
+use crate::diag::panic;
+use crate::os;
+use crate::protocol::wire::message::{self, ToOrigin};
+use crate::util::mutex::{Condvar, Mutex};
+use crate::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN};
+
+/// In a node that runs its main: how long a graceful stop waits for a stop hook or another way to end in order. Counts
+/// from main's report that it is started or, if main has not waited for anything since, from its first wait.
+const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
 const CONNECTION_LOST: i32 = 1;
@@ -52,7 +57,7 @@ fn plan(change: impl FnOnce(&mut Plan)) {
 /// Records that main has reported the node as started.
 pub(super) fn main_started() {
     // The first report counts.
-    let _ = STARTED.set((Deadline::after(PLAN_OF_MAIN), waits_of_main()));
+    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), waits_of_main()));
 }
 
 /// Records that main runs beside this node.
@@ -76,7 +81,7 @@ pub(super) fn has_main() {
 /// # Ok(()) }
 /// ```
 pub fn halt(status: i32) -> ! {
-    sys::expect_exit();
+    os::expect_exit();
     if let Some(node) = runtime::get() {
         #[cfg(feature = "erlang")]
         if let Some(otp) = &node.otp {
@@ -207,10 +212,10 @@ fn wait_for_main() {
     loop {
         // The deadline starts when main first waits. On a busy machine main may not have run yet, and its first wait
         // may be for the lock of the plan.
-        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(PLAN_OF_MAIN)));
+        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this polls. The wait below also gives the code behind the handler
         // time to get ready.
-        let is_handled = sys::handles(Signal::TERM);
+        let is_handled = os::handles(Signal::TERM);
         let is_planned = PLANNED.wait_while_for(PLAN.lock(), LOOK_AGAIN, is_unplanned);
         if is_planned || is_handled || deadline.is_some_and(|deadline| deadline.left().is_zero()) {
             return;
@@ -232,5 +237,5 @@ pub(crate) fn connection_lost() -> ! {
         // This kills the process itself, too. Without a connection, its status does not matter.
         let _ = rustix::process::kill_process_group(own, Signal::KILL);
     }
-    sys::exit_now(CONNECTION_LOST)
+    os::exit_now(CONNECTION_LOST)
 }

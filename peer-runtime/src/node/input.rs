@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::sync::mpsc;
 
-use crate::mutex::Mutex;
-use crate::threads;
+use crate::util::mutex::Mutex;
+use crate::util::threads;
 
 /// The writing end of standard input.
 pub(super) struct Feeder(Mutex<InputState>);

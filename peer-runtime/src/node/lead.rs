@@ -8,14 +8,17 @@ use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
 
 use super::descriptors::set_aside;
-use crate::link::blocking::Incoming;
-use crate::mutex::{Condvar, Mutex};
-use crate::timeouts::COME_BACK;
+use crate::protocol::link::blocking::Incoming;
+use crate::util::mutex::{Condvar, Mutex};
+
+/// In a node that can start no more threads: until a thread that has just replied is free for the next call.
+const THREAD_RETURN: Duration = Duration::from_millis(50);
 
 /// The most threads that wait for the lead. Further ones end.
 const FOLLOWERS: usize = 8;
@@ -74,7 +77,7 @@ impl Lead {
 
     /// Whether there is a follower. Gives a thread that has just replied a moment to join.
     pub(super) fn has_follower_soon(&self) -> bool {
-        self.joined.wait_while_for(self.followers.lock(), COME_BACK, |followers| *followers == 0)
+        self.joined.wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| *followers == 0)
     }
 
     /// Waits until the connection needs a leader, and makes this follower the leader.

@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::sync::{Arc, OnceLock};
 
 use super::input::Feeder;
-use crate::codec::Encoding;
-use crate::link::blocking::Outgoing;
-use crate::mailbox::Message;
-use crate::owner::PeerEvents;
-use crate::wire::message::{self, BootSpec, ToOrigin};
+use crate::api::codec::Encoding;
+use crate::api::mailbox::Message;
+use crate::api::owner::PeerEvents;
+use crate::protocol::link::blocking::Outgoing;
+use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
 
 pub(super) struct NodeRuntime {
     pub(super) spec: BootSpec,
@@ -20,7 +20,7 @@ pub(super) struct NodeRuntime {
     pub(super) started: OnceLock<()>,
     /// Set if the origin is a node of Erlang.
     #[cfg(feature = "erlang")]
-    pub(super) otp: Option<super::otp::OtpNode>,
+    pub(super) otp: Option<super::erlang::OtpNode>,
 }
 
 /// Set when the node has entered.

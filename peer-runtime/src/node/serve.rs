@@ -10,24 +10,24 @@ use super::boot::{self, Prepared};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, call, descriptors, halt};
-use crate::link::blocking::Incoming;
-use crate::mailbox::Message;
+use crate::api::mailbox::Message;
 #[cfg(feature = "erlang")]
-use crate::mailbox::Target;
-use crate::owner::PeerEvent;
-use crate::panic::{self, PanicOutput};
+use crate::api::mailbox::Target;
+use crate::api::owner::PeerEvent;
+use crate::diag::panic::{self, PanicOutput};
+use crate::os;
+use crate::protocol::link::blocking::Incoming;
+use crate::protocol::wire::frame::Item;
+use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
 use crate::stacks;
-use crate::sys;
 #[cfg(feature = "erlang")]
 use crate::term::Term;
-use crate::threads;
-use crate::wire::frame::Item;
-use crate::wire::message::{self, Connect, ToOrigin, ToPeer};
+use crate::util::threads;
 
 /// Serves a node without main: starts its threads, reports it as started, and never returns.
 pub(crate) fn serve_here(prepared: Prepared) -> ! {
-    sys::ignore_sigpipe();
-    sys::report_stack_overflow();
+    os::ignore_sigpipe();
+    os::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
         // `ps` shows this name instead of "exe". The kernel truncates it, and cannot refuse it.
         let _ = rustix::thread::set_name(&name);
@@ -44,19 +44,19 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
         halt::connection_lost();
     }
     panic::record_panics(PanicOutput::Print);
-    sys::at_exit(panic::finish_printing);
+    os::at_exit(panic::finish_printing);
     let (node, incoming) = prepared.connect().unwrap_or_else(|error| boot::fail(&error.to_string()));
     let node = runtime::enter(node);
     if node.spec.is_watched
         && let Some(console) = descriptors::console()
     {
         // After the standard library's own handlers, if this node runs its main.
-        sys::announce_crashes(console);
+        os::announce_crashes(console);
     }
     #[cfg(feature = "erlang")]
     if let Some(otp) = &node.otp {
         otp.console.relay(&node.out);
-        sys::at_exit_with(super::otp::finish);
+        os::at_exit_with(super::erlang::finish);
     }
     let lead = Lead::new(incoming)
         .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
@@ -75,7 +75,7 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
         return Ok(());
     }
     let run = move || {
-        sys::watch_this_thread();
+        os::watch_this_thread();
         serve(node, lead);
         while lead.join() {
             serve(node, lead);
@@ -147,7 +147,7 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
 fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
     match message {
         #[cfg(feature = "erlang")]
-        ToPeer::Message { to: Target::Term(Term::Pid(to)), .. } if super::otp::forward(&to, payload) => {}
+        ToPeer::Message { to: Target::Term(Term::Pid(to)), .. } if super::erlang::forward(&to, payload) => {}
         ToPeer::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             node.owner.event(&node.name, PeerEvent::Message(message));
@@ -174,7 +174,7 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             call::send_result(node, seq, move || vec![0; usize::from(panic::is_caught(&location))]);
         }
         ToPeer::Stacks { seq } => call::send_result(node, seq, stacks::copied),
-        ToPeer::Seen => sys::crash_is_seen(),
+        ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
         #[cfg(feature = "erlang")]
         ToPeer::IoReply => {

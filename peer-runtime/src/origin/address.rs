@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::shared::PeerShared;
-use crate::error::Error;
-use crate::host::HostConnection;
-use crate::ip;
-use crate::options::{Ready, ReadyCondition, StartOptions};
+use crate::api::ip;
+use crate::api::options::{Ready, ReadyCondition, StartOptions};
+use crate::diag::error::Error;
+use crate::process::host::HostConnection;
 
 pub(super) fn ip(peer: &PeerShared) -> IpAddr {
     // The start has refused an invalid address.

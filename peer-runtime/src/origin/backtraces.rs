@@ -7,12 +7,12 @@ use tokio::sync::oneshot;
 
 use super::pending_calls::{CallAnswer, QUESTION};
 use super::shared::PeerShared;
-use crate::codec::{self, Encoding};
-use crate::io_thread;
-use crate::panic::RemotePanic;
-use crate::threads;
-use crate::timeouts::{BACKTRACE, Deadline};
-use crate::wire::message::{self, ToPeer};
+use crate::api::codec::{self, Encoding};
+use crate::diag::panic::RemotePanic;
+use crate::protocol::wire::message::{self, ToPeer};
+use crate::util::io_thread;
+use crate::util::threads;
+use crate::util::timeouts::{BACKTRACE, Deadline};
 
 /// Makes `panic`, which `peer` has reported, fetch its backtrace from there.
 pub(crate) fn attach(peer: &Arc<PeerShared>, panic: &mut RemotePanic) {
@@ -27,7 +27,7 @@ fn fetch(peer: &PeerShared, panic: u64) -> String {
     of_panic(peer, panic, Deadline::after(BACKTRACE))
 }
 
-/// Asks for what [`backtrace`](crate::panic::backtrace) returns in the peer.
+/// Asks for what [`backtrace`](crate::diag::panic::backtrace) returns in the peer.
 pub(super) fn of_panic(peer: &PeerShared, panic: u64, deadline: Deadline) -> String {
     let found = ask(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&found).into_owned()

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::history::ActivityKind;
 use super::shared::PeerShared;
-use crate::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
-use crate::reason::Reason;
-use crate::truncate;
-use crate::wire::message::{self, ToPeer};
+use super::timeline::ActivityKind;
+use crate::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
+use crate::diag::reason::Reason;
+use crate::protocol::wire::message::{self, ToPeer};
+use crate::util::truncate;
 
 /// The most bytes of a message besides its text. The limit of a message is at least 4,096 bytes.
 const REST: usize = 2_048;
@@ -53,7 +53,7 @@ fn fitting(mut verdict: Verdict, limit: usize) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Break;
+    use crate::diag::error::Break;
 
     /// A frame beyond the limit would end the node.
     #[test]

@@ -23,19 +23,19 @@ use super::peer::Peer;
 use super::readiness::Readiness;
 use super::release;
 use super::shared::{How, Parts, PeerShared};
-use crate::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnFault};
-use crate::files;
-use crate::host::{self, HostConnection, Stay};
-use crate::io_thread;
-use crate::launch;
-use crate::link::tcp::Listener;
-use crate::name::{self, Reservation};
-use crate::options::{Connection, Exec, StartOptions, WaitBoot};
-use crate::process::{self, SpawnRequest};
-use crate::reason::Reason;
-use crate::sys;
-use crate::wire::message::{BootSpec, Connect, ToPeer};
-use crate::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
+use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
+use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnFault};
+use crate::diag::reason::Reason;
+use crate::os;
+use crate::process::client::{self, SpawnRequest};
+use crate::process::host::{self, HostConnection, Stay};
+use crate::process::launch;
+use crate::protocol::link::tcp::Listener;
+use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
+use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
+use crate::util::files;
+use crate::util::io_thread;
+use crate::util::name::{self, Reservation};
 
 /// The start of a peer: a `'static` future that begins at its first poll. If it is dropped before it completes, the
 /// peer is killed.
@@ -284,14 +284,14 @@ async fn spawn(
     node: &str,
     options: &StartOptions,
     host: Option<&Arc<HostConnection>>,
-) -> Result<process::Spawned, Error> {
+) -> Result<client::Spawned, Error> {
     let program = request.program.display().to_string();
     let option = if options.program.is_some() { "program" } else { "exec" };
     #[cfg(feature = "erlang")]
     let option = if options.erlang.is_some() { "erlang" } else { option };
     let spawned = match host {
         Some(host) => host.spawn(request, Some(name), options.own_dir).await,
-        None => process::spawn(request, Some(name)).await,
+        None => client::spawn(request, Some(name)).await,
     };
     spawned.map_err(|error| match (error.kind(), host) {
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
@@ -328,11 +328,11 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         origin: name::own(),
         token: UnwrapErr(SysRng).random(),
         connect,
-        build: sys::build_id(),
+        build: os::build_id(),
         // `verify` has checked that it fits.
         frame_limit: u32::try_from(options.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
-        input: options.input == crate::options::Input::Fed,
+        input: options.input == crate::api::options::Input::Fed,
         is_watched: cfg!(feature = "stacks")
             && !keeps_terminal
             && options.on.is_none()

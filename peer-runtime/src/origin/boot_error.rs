@@ -5,10 +5,10 @@ use std::time::Duration;
 use super::describe::command_line;
 use super::readiness::Readiness;
 use super::shared::PeerShared;
-use crate::cargo;
-use crate::error::{BootFailure, BootPhase, Error};
-use crate::launch;
-use crate::reason::Reason;
+use crate::diag::error::{BootFailure, BootPhase, Error};
+use crate::diag::reason::Reason;
+use crate::process::launch;
+use crate::util::cargo;
 
 /// `readiness` is the condition that did not hold yet.
 pub(super) fn boot_error(
@@ -22,7 +22,7 @@ pub(super) fn boot_error(
         Some(readiness) => readiness.phase(),
         #[cfg(feature = "erlang")]
         None if shared.options.is_erlang()
-            && shared.options.connection == crate::options::Connection::Distribution
+            && shared.options.connection == crate::api::options::Connection::Distribution
             && shared.tail().is_empty() =>
         {
             BootPhase::Joining

@@ -14,12 +14,12 @@ use super::address;
 use super::backtraces;
 use super::pending_calls::CallAnswer;
 use super::shared::PeerShared;
-use crate::cargo;
-use crate::codec;
-use crate::error::{Error, ErrorKind};
-use crate::owner::PeerEvent;
-use crate::timeouts::{CALL, Deadline};
-use crate::wire::message::Refusal;
+use crate::api::codec;
+use crate::api::owner::PeerEvent;
+use crate::diag::error::{Error, ErrorKind};
+use crate::protocol::wire::message::Refusal;
+use crate::util::cargo;
+use crate::util::timeouts::{CALL, Deadline};
 
 /// A call: a `'static` future that sends the call at its first poll.
 ///

@@ -14,17 +14,17 @@ use super::erlang;
 use super::output::Source;
 use super::pending_calls::CallAnswer;
 use super::shared::PeerShared;
-use crate::io_thread;
-use crate::link::handshake::{self, Hello};
-use crate::link::reader::{Read, Reader};
-use crate::link::tcp::{Caller, Listener};
-use crate::mailbox::Message;
-use crate::options::Connection;
-use crate::owner::PeerEvent;
-use crate::reason::Reason;
-use crate::wire::first_edition;
-use crate::wire::frame::{Item, Stream};
-use crate::wire::message::{self, ToOrigin, ToPeer};
+use crate::api::mailbox::Message;
+use crate::api::options::Connection;
+use crate::api::owner::PeerEvent;
+use crate::diag::reason::Reason;
+use crate::protocol::link::handshake::{self, Hello};
+use crate::protocol::link::reader::{Read, Reader};
+use crate::protocol::link::tcp::{Caller, Listener};
+use crate::protocol::wire::first_edition;
+use crate::protocol::wire::frame::{Item, Stream};
+use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
+use crate::util::io_thread;
 
 /// The most bytes that are read after the end of a peer, if a child continues to write. A pipe or a socket holds less.
 const DRAINED: usize = 8 << 20;

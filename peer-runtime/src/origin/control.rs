@@ -20,18 +20,23 @@ use super::leaks;
 use super::post_mortem;
 use super::readiness::Readiness;
 use super::shared::{End, How, PeerShared};
-use crate::error::Error;
-use crate::io_thread;
-use crate::link::tcp::Listener;
-use crate::name::Reservation;
-use crate::options::{BootNotify, Exec, PeerDown, Shutdown, Signal};
-use crate::owner::PeerEvent;
-use crate::process::{Process, Spawned};
-use crate::reason::Reason;
-use crate::setting;
-use crate::state::PeerState;
-use crate::timeouts::{BOOT, Deadline, EXIT_AFTER_LINK, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, SOON, display};
-use crate::wire::message::{self, BootSpec, Connect, ToPeer};
+use crate::api::options::{BootNotify, Exec, PeerDown, Shutdown, Signal};
+use crate::api::owner::PeerEvent;
+use crate::diag::error::Error;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::process::client::{Process, Spawned};
+use crate::protocol::link::tcp::Listener;
+use crate::protocol::wire::message::{self, BootSpec, Connect, ToPeer};
+use crate::util::io_thread;
+use crate::util::name::Reservation;
+use crate::util::setting;
+use crate::util::timeouts::{BOOT, Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, display};
+
+/// From the request to stop until the origin checks whether a signal has stopped the process.
+const STOPPED_CHECK: Duration = Duration::from_millis(500);
+/// Between the loss of a control connection and the exit status that explains it.
+const EXIT_AFTER_LINK: Duration = Duration::from_millis(500);
 
 /// How a process may end after a request to stop gracefully, which may be SIGTERM.
 const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Exited(128 + 15)];
@@ -331,11 +336,11 @@ impl Control {
             return stopped;
         }
         let grace = self.shared.grace();
-        let mut ended = self.ended_unless_killed(grace.min(SOON)).await;
+        let mut ended = self.ended_unless_killed(grace.min(STOPPED_CHECK)).await;
         // A process that a signal has stopped cannot follow the request, and nothing resumes it after its test.
         let is_stopped = ended.is_none() && stopped.reason == Reason::ScopeEnded && self.process.is_stopped();
         if ended.is_none() && !is_stopped {
-            ended = self.ended_unless_killed(grace.saturating_sub(SOON)).await;
+            ended = self.ended_unless_killed(grace.saturating_sub(STOPPED_CHECK)).await;
         }
         stopped.orderly = matches!(ended, Some(Reason::Exited(_)));
         if self.shared.faults.kills() {
@@ -386,10 +391,10 @@ impl Control {
     /// Kills the process and everything below it. Returns how it ended, if that is known.
     async fn kill(&self) -> Option<Reason> {
         self.process.kill();
-        let ended = self.ended_within(SOON).await;
+        let ended = self.ended_within(STOPPED_CHECK).await;
         // Not earlier: a program may end by itself when its input ends. One that cannot be killed still notices it.
         self.shared.outbox.close();
-        let ended = if ended.is_none() { self.ended_within(KILLED - SOON).await } else { ended };
+        let ended = if ended.is_none() { self.ended_within(KILLED - STOPPED_CHECK).await } else { ended };
         if ended.is_none() && self.process.is_here() {
             self.shared.note(&format!(
                 "os pid {} was still there {} after it was killed; does another user own it, or is the keeper, its \

@@ -2,11 +2,11 @@
 
 use tokio::sync::oneshot;
 
-use crate::mutex::Mutex;
+use crate::os::crash_notice::{CrashNotice, CrashReport};
 use crate::stacks;
-use crate::threads;
-use crate::timeouts::{Deadline, NAMES};
-use crate::wire::crash::{CrashNotice, CrashReport};
+use crate::util::mutex::Mutex;
+use crate::util::threads;
+use crate::util::timeouts::{Deadline, NAMES};
 
 /// Where a node was when it crashed, as its origin saw it.
 #[derive(Default)]

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use super::address;
 use super::backtraces;
-use super::history::{Activity, ActivityKind};
 use super::pending_calls::CallInFlight;
 use super::shared::PeerShared;
-use crate::options::StartOptions;
-use crate::reason::Reason;
-use crate::sanitize;
-use crate::state::PeerState;
-use crate::timeouts::{self, Deadline};
+use super::timeline::{Activity, ActivityKind};
+use crate::api::options::StartOptions;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::util::sanitize;
+use crate::util::timeouts::{self, Deadline};
 
 /// The lines of output in the description of a peer.
 const LINES: usize = 20;

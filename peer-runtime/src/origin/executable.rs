@@ -4,10 +4,14 @@ use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::Duration;
 
 use super::shared::PeerShared;
-use crate::launch::MAIN;
-use crate::timeouts::{Deadline, SILENCE};
+use crate::process::launch::MAIN;
+use crate::util::timeouts::Deadline;
+
+/// From the start of an executable until the origin checks whether it can become a node at all.
+const SILENCE: Duration = Duration::from_secs(1);
 
 const BLOCK: usize = 1 << 20;
 

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use tokio::sync::{Mutex, watch};
 
-use crate::io_thread;
-use crate::options::Signal;
-use crate::process::Process;
-use crate::reason::Reason;
+use crate::api::options::Signal;
+use crate::diag::reason::Reason;
+use crate::process::client::Process;
+use crate::util::io_thread;
 
 /// The reason of an end by [`Peer::kill`](crate::Peer::kill).
 pub(super) const KILLED: Reason = Reason::Killed(9);

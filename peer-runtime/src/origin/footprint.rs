@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
 
 use super::shared::PeerShared;
-use crate::cargo;
-use crate::host::Stay;
-use crate::name;
-use crate::options::EnvValue;
-use crate::state::PeerState;
-use crate::timeouts::FILE_TIME;
+use crate::api::options::EnvValue;
+use crate::diag::state::PeerState;
+use crate::process::host::Stay;
+use crate::util::cargo;
+use crate::util::name;
+use crate::util::timeouts::FILE_TIME;
 
 pub(crate) struct Footprint {
     pub(crate) name: String,

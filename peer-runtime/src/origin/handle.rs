@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::shared::PeerShared;
-use crate::error::Error;
-use crate::launch;
-use crate::mutex::Mutex;
-use crate::options::StartOptions;
-use crate::owner::Owner;
-use crate::process::SpawnRequest;
-use crate::state::PeerState;
+use crate::api::options::StartOptions;
+use crate::api::owner::Owner;
+use crate::diag::error::Error;
+use crate::diag::state::PeerState;
+use crate::process::client::SpawnRequest;
+use crate::process::launch;
+use crate::util::mutex::Mutex;
 
 /// An owner that keeps its peers, so that it can end them.
 pub(crate) trait Adopter: Owner {

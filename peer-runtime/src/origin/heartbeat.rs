@@ -7,8 +7,8 @@ use tokio::time::MissedTickBehavior;
 
 use super::connection::ConnectionEvent;
 use super::shared::PeerShared;
-use crate::timeouts::{HEARTBEATS_MISSED, heartbeat};
-use crate::wire::message::{self, ToPeer};
+use crate::protocol::wire::message::{self, ToPeer};
+use crate::util::timeouts::{HEARTBEATS_MISSED, heartbeat};
 
 pub(super) async fn beat(
     shared: &PeerShared,

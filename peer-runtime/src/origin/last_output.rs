@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use crate::panic::printed_location;
-use crate::reason::Reason;
-use crate::truncate;
+use crate::diag::panic::printed_location;
+use crate::diag::reason::Reason;
+use crate::util::truncate;
 
 /// The bytes of a peer's output that are kept for reports.
 const KEPT: usize = 64 << 10;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::shared::PeerShared;
-use crate::leak::Leak;
-use crate::owner::PeerEvent;
-use crate::sanitize;
-use crate::timeouts::{Deadline, GONE};
-use crate::wire::keeper::LeakedProcess;
+use crate::api::owner::PeerEvent;
+use crate::diag::leak::Leak;
+use crate::protocol::wire::keeper::LeakedProcess;
+use crate::util::sanitize;
+use crate::util::timeouts::{Deadline, GONE};
 
 /// Processes that an Erlang node starts for itself. They notice its end by themselves.
 #[cfg(feature = "erlang")]

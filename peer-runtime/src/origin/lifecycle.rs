@@ -13,11 +13,11 @@ use super::boot;
 use super::handle::{AfterRestart, Restarting};
 use super::peer::Peer;
 use super::shared::{How, PeerShared};
-use crate::error::{Error, ErrorKind};
-use crate::io_thread;
-use crate::options::Signal;
-use crate::reason::Reason;
-use crate::timeouts::{self, PAUSED};
+use crate::api::options::Signal;
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::reason::Reason;
+use crate::util::io_thread;
+use crate::util::timeouts::{self, PAUSED};
 
 impl Peer {
     /// Stops the peer as its option `shutdown` says, and waits until it is gone: the process has ended, and its name

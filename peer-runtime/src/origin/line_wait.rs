@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use super::output::{Line, LineReader};
 use super::shared::PeerShared;
-use crate::error::{Error, ErrorKind};
-use crate::io_thread;
-use crate::mutex::Mutex;
-use crate::state::PeerState;
-use crate::timeouts::{CALL, Deadline, display};
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::state::PeerState;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{CALL, Deadline, display};
 
 /// The line that [`Peer::wait_for_line`](crate::Peer::wait_for_line) waits for: one that contains a text, or one for
 /// which a closure returns `true`.

@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use super::last_output::Tail;
-use crate::bounded_log::BoundedLog;
-use crate::mutex::Mutex;
+use crate::util::bounded_log::BoundedLog;
+use crate::util::mutex::Mutex;
 
 /// The bytes of output that are kept of each peer. A longer line is returned in pieces.
 const KEPT: usize = 1 << 20;

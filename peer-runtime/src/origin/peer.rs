@@ -15,16 +15,16 @@ use super::handle::Handle;
 use super::line_wait::{LinePattern, LineWait};
 use super::output::{Line, LineReader};
 use super::shared::PeerShared;
-use crate::barrier::Barrier;
-use crate::codec;
+use crate::api::barrier::Barrier;
+use crate::api::codec;
 #[cfg(feature = "erlang")]
-use crate::codec::Encoding;
-use crate::error::Error;
-use crate::mailbox::Recipient;
-use crate::options::StartOptions;
-use crate::registry::RemoteFn;
-use crate::state::PeerState;
-use crate::wire::message::Function;
+use crate::api::codec::Encoding;
+use crate::api::mailbox::Recipient;
+use crate::api::options::StartOptions;
+use crate::diag::error::Error;
+use crate::diag::state::PeerState;
+use crate::protocol::registry::RemoteFn;
+use crate::protocol::wire::message::Function;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
 ///
@@ -249,7 +249,7 @@ impl Peer {
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
         if let Some(host) = self.shared().other_host() {
             let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
-            return Err(Error::new(crate::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
+            return Err(Error::new(crate::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
         self.handle.launch_spec.owner.make_short_dir(self.name())
     }

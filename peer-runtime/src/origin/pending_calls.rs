@@ -7,11 +7,14 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot};
 
-use crate::mutex::Mutex;
-use crate::panic::RemotePanic;
-use crate::reason::Reason;
-use crate::timeouts::{self, BETWEEN_CALLS, Deadline};
-use crate::wire::message::Refusal;
+use crate::diag::panic::RemotePanic;
+use crate::diag::reason::Reason;
+use crate::protocol::wire::message::Refusal;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, Deadline};
+
+/// Between two calls that the timeline of a failed test shows.
+const BETWEEN_CALLS: Duration = Duration::from_micros(20);
 
 /// Stands for the function in a question of the origin itself, which reports do not show.
 pub(super) const QUESTION: &str = "";
@@ -20,7 +23,7 @@ pub(super) enum CallAnswer {
     Reply(Vec<u8>),
     Panic(RemotePanic),
     #[cfg(feature = "erlang")]
-    Raised(Box<crate::error::Exception>),
+    Raised(Box<crate::diag::error::Exception>),
     Refused(Refusal, String),
     TimedOut,
     Down(Reason),

@@ -4,10 +4,10 @@ use std::sync::atomic::Ordering;
 
 use super::faults::KILLED;
 use super::shared::PeerShared;
-use crate::io_thread;
-use crate::reason::Reason;
+use crate::diag::reason::Reason;
 use crate::stacks;
-use crate::timeouts::{Deadline, NAMES};
+use crate::util::io_thread;
+use crate::util::timeouts::{Deadline, NAMES};
 
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
 const CLOSED: &str = "the process ran on; a server that closes descriptors that it did not open, or calls `exec`, must start as a `program`";

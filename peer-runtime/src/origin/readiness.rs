@@ -6,26 +6,32 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
 use super::connection::{self, ConnectionContext, ConnectionEvent};
 use super::output::Source;
-use crate::error::{BootPhase, Error};
-use crate::host;
-use crate::io_thread;
-use crate::launch;
-use crate::link::reader::Reader;
-use crate::mutex::Mutex;
-use crate::options::{Exec, Input, ReadyCondition, StartOptions};
-use crate::process::Spawned;
-use crate::reason::Reason;
-use crate::timeouts::{Deadline, PROBE_AGAIN, READY_AGAIN};
+use crate::api::options::{Exec, Input, ReadyCondition, StartOptions};
+use crate::diag::error::{BootPhase, Error};
+use crate::diag::reason::Reason;
+use crate::process::client::Spawned;
+use crate::process::host;
+use crate::process::launch;
+use crate::protocol::link::reader::Reader;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::Deadline;
 
 mod file;
 mod line;
 mod port;
 mod probe;
+
+/// Between two checks whether a program is ready, where no event reports it: a file, a port.
+const READY_AGAIN: Duration = Duration::from_millis(10);
+/// From the end of a program's probe until the next one.
+const PROBE_AGAIN: Duration = Duration::from_millis(50);
 #[cfg(test)]
 mod tests;
 

@@ -5,15 +5,15 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use super::last_output::Tail;
-use crate::cargo;
-use crate::error::{Error, ErrorKind};
-use crate::io_thread;
-use crate::launch::RELEASES;
-use crate::link::reader::Reader;
-use crate::name;
-use crate::options::{Exec, StartOptions};
-use crate::process::{self, Output, SpawnRequest, Spawned};
-use crate::reason::Reason;
+use crate::api::options::{Exec, StartOptions};
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::reason::Reason;
+use crate::process::client::{self, Output, SpawnRequest, Spawned};
+use crate::process::launch::RELEASES;
+use crate::protocol::link::reader::Reader;
+use crate::util::cargo;
+use crate::util::io_thread;
+use crate::util::name;
 
 const BUILD: &str = include_str!("release/build.sh");
 
@@ -61,7 +61,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
 
 /// Returns the path that the script prints, or what it says if it fails.
 async fn run(request: SpawnRequest) -> Result<PathBuf, String> {
-    let spawned = process::spawn(request, None).await.map_err(|error| error.to_string())?;
+    let spawned = client::spawn(request, None).await.map_err(|error| error.to_string())?;
     let Spawned { process, frames: Some(printed), console: Some(errors), .. } = spawned else {
         unreachable!("the script has separate outputs");
     };

@@ -4,16 +4,16 @@ use std::time::Instant;
 
 use serde::Serialize;
 
-use super::history::ActivityKind;
 use super::shared::PeerShared;
-use crate::codec::{self, Encoding};
-use crate::error::{Error, ErrorKind};
-use crate::mailbox::{Message, Target};
-use crate::name;
-use crate::options::{Exec, Input};
-use crate::registry;
-use crate::wire::frame;
-use crate::wire::message::{self, Function, ToPeer};
+use super::timeline::ActivityKind;
+use crate::api::codec::{self, Encoding};
+use crate::api::mailbox::{Message, Target};
+use crate::api::options::{Exec, Input};
+use crate::diag::error::{Error, ErrorKind};
+use crate::protocol::registry;
+use crate::protocol::wire::frame;
+use crate::protocol::wire::message::{self, Function, ToPeer};
+use crate::util::name;
 
 /// Appends the arguments of a call.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;

@@ -10,28 +10,31 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::crash_site::CrashSite;
 use super::faults::Faults;
-use super::history::{ActivityKind, History};
 use super::output::{LineReader, Output, Source};
 use super::pending_calls::{CallAnswer, PendingCalls};
 use super::status::Status;
-use crate::error::{Error, ErrorKind};
-use crate::host::Stay;
-use crate::io_thread;
-use crate::link::handshake::Hello;
-use crate::link::outbox::Outbox;
-use crate::mutex::Mutex;
-use crate::options::{Crashes, Shutdown, StartOptions};
-use crate::owner::{Owner, PeerEvent};
-use crate::panic::RemoteBacktrace;
-use crate::process::Process;
-use crate::reason::Reason;
-use crate::state::PeerState;
-use crate::sys;
-use crate::timeouts::{EXIT_AFTER_CLOSE, HALT, display};
-use crate::unexpected_exit::UnexpectedExit;
-use crate::wire::crash::CrashNotice;
-use crate::wire::first_edition;
-use crate::wire::message::{self, ToPeer};
+use super::timeline::{ActivityKind, History};
+use crate::api::options::{Crashes, Shutdown, StartOptions};
+use crate::api::owner::{Owner, PeerEvent};
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::panic::RemoteBacktrace;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::os;
+use crate::os::crash_notice::CrashNotice;
+use crate::process::client::Process;
+use crate::process::host::Stay;
+use crate::protocol::link::handshake::Hello;
+use crate::protocol::link::outbox::Outbox;
+use crate::protocol::wire::first_edition;
+use crate::protocol::wire::message::{self, ToPeer};
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{HALT, display};
+
+/// `Shutdown::Close`: from the end of the connection until the node has ended; then it is killed.
+const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 /// The lines of output in an error.
 const ERROR_LINES: usize = 10;
@@ -182,7 +185,7 @@ impl PeerShared {
     }
 
     pub(super) fn same_build(&self) -> bool {
-        self.hello.get().is_some_and(|hello| hello.build == sys::build_id())
+        self.hello.get().is_some_and(|hello| hello.build == os::build_id())
     }
 
     pub(super) fn greet(&self, hello: Hello) {

@@ -1,7 +1,7 @@
 //! How far the life of a peer has got.
 
-use crate::reason::Reason;
-use crate::state::PeerState;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
 
 #[derive(Debug)]
 pub(super) struct Status {

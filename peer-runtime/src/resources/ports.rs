@@ -13,9 +13,9 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use socket2::{Domain, Socket, Type};
 
-use crate::error::{Error, ErrorKind};
-use crate::mutex::Mutex;
-use crate::name;
+use crate::diag::error::{Error, ErrorKind};
+use crate::util::mutex::Mutex;
+use crate::util::name;
 
 const FREE_PORT: &str = "free_port";
 /// The lowest port to prefer: well-known services use lower ones.

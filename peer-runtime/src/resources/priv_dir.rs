@@ -8,10 +8,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::priv_dir_name;
-use crate::error::{Error, ErrorKind};
-use crate::mutex::Mutex;
-use crate::secure_dir::{self, is_secure};
-use crate::setting;
+use crate::diag::error::{Error, ErrorKind};
+use crate::os::secure_dir::{self, is_secure};
+use crate::util::mutex::Mutex;
+use crate::util::setting;
 
 const PRIV_DIR: &str = "priv_dir";
 const KEEP: &str = "PEER_KEEP_DIRS";

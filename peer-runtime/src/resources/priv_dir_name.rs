@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::fs::Access;
 
-use crate::cargo;
-use crate::name;
-use crate::secure_dir;
-use crate::truncate;
+use crate::os::secure_dir;
+use crate::util::cargo;
+use crate::util::name;
+use crate::util::truncate;
 
 /// The longest part of a name that identifies the owner, in bytes.
 const LONGEST: usize = 64;

@@ -4,13 +4,13 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use super::peers::Peers;
-use crate::barrier::{Arrival, Broken, Members, Verdict, Who};
-use crate::error::Break;
-use crate::io_thread;
-use crate::mutex::Mutex;
+use crate::api::barrier::{Arrival, Broken, Members, Verdict, Who};
+use crate::diag::error::Break;
+use crate::diag::reason::Reason;
 use crate::origin::{PeerShared, Snapshot};
-use crate::reason::Reason;
-use crate::timeouts::{self, Deadline};
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, Deadline};
 
 mod table;
 mod timeout_report;

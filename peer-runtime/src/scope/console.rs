@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::printed_panics::{PrintedPanic, PrintedPanics};
-use crate::bounded_log::BoundedLog;
-use crate::mutex::Mutex;
-use crate::name;
+use crate::util::bounded_log::BoundedLog;
+use crate::util::mutex::Mutex;
+use crate::util::name;
 
 /// Shows a line of the console at once, without waiting.
 pub(crate) type Show = Arc<dyn Fn(String) + Send + Sync>;

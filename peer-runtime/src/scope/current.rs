@@ -11,15 +11,15 @@ use serde::Serialize;
 
 use super::handle::Scope;
 use super::route;
-use crate::barrier::Barrier;
-use crate::codec::Encoding;
-use crate::error::{Error, ErrorKind};
-use crate::mailbox::{Address, Mailbox, Message, ROOT, Target};
+use crate::api::barrier::Barrier;
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Address, Mailbox, Message, ROOT, Target};
+use crate::api::options::StartOptions;
+use crate::api::owner::{PeerEvent, PeerEvents};
+use crate::diag::error::{Error, ErrorKind};
 use crate::node;
-use crate::options::StartOptions;
 use crate::origin::Start;
-use crate::owner::{PeerEvent, PeerEvents};
-use crate::sys;
+use crate::os;
 
 thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
@@ -289,7 +289,7 @@ impl<T: Serialize> Address<T> {
     ///
     /// See [`Mailbox`](crate::Mailbox) for an example.
     pub fn send(&self, message: impl Borrow<T>) {
-        send(Message::new(self.target(), self.encoding(sys::build_id()), message.borrow()));
+        send(Message::new(self.target(), self.encoding(os::build_id()), message.borrow()));
     }
 }
 

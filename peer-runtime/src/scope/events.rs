@@ -9,10 +9,10 @@ use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
 use super::route;
-use crate::barrier::{Arrival, BarrierGate, Who};
-use crate::error::Error;
+use crate::api::barrier::{Arrival, BarrierGate, Who};
+use crate::api::owner::{PeerEvent, PeerEvents};
+use crate::diag::error::Error;
 use crate::origin::{Adopter, Handle, Peer};
-use crate::owner::{PeerEvent, PeerEvents};
 
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::barriers::Barriers;
 use super::console::{Console, Line, Show};
@@ -14,22 +14,25 @@ use super::panics::Panics;
 use super::peers::Peers;
 use super::printed_panics::PrintedPanic;
 use super::{program, route};
-use crate::bounded_log::BoundedLog;
-use crate::error::{Error, ErrorKind};
-use crate::host::Stay;
-use crate::io_thread;
-use crate::leak::Leak;
-use crate::mailbox::Mailboxes;
-use crate::mutex::Mutex;
-use crate::name;
+use crate::api::mailbox::Mailboxes;
+use crate::api::options::StartOptions;
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::leak::Leak;
+use crate::diag::panic::Record;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
 use crate::node;
-use crate::options::StartOptions;
 use crate::origin::{self, How, Peer, Snapshot, Start};
-use crate::panic::Record;
-use crate::reason::Reason;
+use crate::process::host::Stay;
 use crate::resources::Resources;
-use crate::state::PeerState;
-use crate::timeouts::{Deadline, SCOPE_END, UNLIMITED};
+use crate::util::bounded_log::BoundedLog;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::name;
+use crate::util::timeouts::{Deadline, UNLIMITED};
+
+/// The end of a scope: until every linked peer is gone, in addition to the longest shutdown policy.
+const SCOPE_END: Duration = Duration::from_secs(10);
 
 /// How many bytes of comments a test keeps.
 const COMMENTS: usize = 1 << 20;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::printed_panics::PrintedPanic;
-use crate::mutex::Mutex;
-use crate::options::Crashes;
-use crate::unexpected_exit::UnexpectedExit;
+use crate::api::options::Crashes;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::util::mutex::Mutex;
 
 /// How many received panics are kept.
 const PANICS: usize = 256;

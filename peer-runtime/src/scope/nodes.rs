@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use super::current::{self, start_link};
 use super::handle::Scope;
-use crate::error::Error;
-use crate::name;
-use crate::options::StartOptions;
+use crate::api::options::StartOptions;
+use crate::diag::error::Error;
 use crate::origin::{Peer, Start};
-use crate::registry::RemoteFn;
-use crate::timeouts::CALL;
+use crate::protocol::registry::RemoteFn;
+use crate::util::name;
+use crate::util::timeouts::CALL;
 
 /// The nodes of a test: booted, linked, and named after the test.
 ///

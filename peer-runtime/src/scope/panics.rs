@@ -4,10 +4,10 @@ use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 use super::console::Line;
-use crate::bounded_log::BoundedLog;
-use crate::mutex::Mutex;
-use crate::panic::{Frames, Record};
-use crate::truncate;
+use crate::diag::panic::{Frames, Record};
+use crate::util::bounded_log::BoundedLog;
+use crate::util::mutex::Mutex;
+use crate::util::truncate;
 
 /// How many panics are kept: code that catches its panics may have any number of them.
 const KEPT: usize = 256;

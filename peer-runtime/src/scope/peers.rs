@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::error::Error;
-use crate::host::Stay;
-use crate::io_thread;
-use crate::mutex::Mutex;
+use crate::diag::error::Error;
+use crate::diag::state::PeerState;
 use crate::origin::{Peer, PeerShared, Snapshot};
-use crate::state::PeerState;
+use crate::process::host::Stay;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
 
 /// How many peers that are down are kept for a report.
 const REMEMBERED: usize = 64;

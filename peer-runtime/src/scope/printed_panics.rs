@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Instant;
 
-use crate::panic::printed_location;
-use crate::truncate;
+use crate::diag::panic::printed_location;
+use crate::util::truncate;
 
 /// How many panics are kept: a peer that catches its panics may print any number of them.
 const KEPT: usize = 256;

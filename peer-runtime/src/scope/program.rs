@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 
 use super::console::Console;
 use crate::node;
+use crate::os;
 use crate::resources::Resources;
-use crate::sys;
 
 /// The pid of the process that owns the directory, its resources and its console.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Console>)> = OnceLock::new();
@@ -16,7 +16,7 @@ pub(super) fn prepare(resources: &Arc<Resources>, console: &Arc<Console>) {
         resources.priv_dir.give(given);
     }
     PROGRAM.get_or_init(|| {
-        sys::at_exit(remove);
+        os::at_exit(remove);
         (std::process::id(), Arc::clone(resources), Arc::clone(console))
     });
 }

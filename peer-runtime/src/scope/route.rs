@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use crate::mailbox::{Mailboxes, Message, ROOT, Target, home};
-use crate::mutex::Mutex;
+use crate::api::mailbox::{Mailboxes, Message, ROOT, Target, home};
 use crate::node;
 use crate::origin::{Handle, Peer};
-use crate::sys;
+use crate::os;
+use crate::util::mutex::Mutex;
 
 /// The mailboxes and the peers of this process, as long as they are in use.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
@@ -18,7 +18,7 @@ pub(super) fn root() -> &'static Arc<Mailboxes> {
 }
 
 pub(super) fn mailboxes() -> Arc<Mailboxes> {
-    let new = Arc::new(Mailboxes::new(sys::build_id()));
+    let new = Arc::new(Mailboxes::new(os::build_id()));
     let mut all = MAILBOXES.lock();
     all.retain(|mailboxes| mailboxes.strong_count() > 0);
     all.push(Arc::downgrade(&new));

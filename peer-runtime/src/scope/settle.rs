@@ -2,12 +2,16 @@
 //! not.
 
 use std::sync::mpsc;
+use std::time::Duration;
 
 use super::current;
 use super::handle::Scope;
-use crate::io_thread;
-use crate::panic::Record;
-use crate::timeouts::{READ, SETTLED};
+use crate::diag::panic::Record;
+use crate::util::io_thread;
+use crate::util::timeouts::READ;
+
+/// From the failure of a test until its report stops waiting for peers that are ending at that moment.
+const SETTLED: Duration = Duration::from_millis(50);
 
 /// Reads what the peers have printed by now, and waits a moment for peers that are ending. Call it on the thread that
 /// fails, before that drops anything.

@@ -1,7 +1,7 @@
 //! Without the feature `stacks`, nothing is known.
 
 use super::view::{Functions, Hang, NodeStacks};
-use crate::wire::crash::CrashNotice;
+use crate::os::crash_notice::CrashNotice;
 
 #[derive(Clone, Default)]
 pub(crate) struct Stacks;

@@ -25,6 +25,7 @@ mod waits;
 
 use std::fs;
 use std::sync::Arc;
+use std::time::Duration;
 
 use names::Lines;
 pub(crate) use sample::Sample;
@@ -33,11 +34,14 @@ use sampled::{Node, Sampled};
 pub(crate) use unanswered::Watch;
 
 use super::view::{Functions, Hang, NodeStacks};
-use crate::codec;
-use crate::stack_frame::StackFrame;
-use crate::sys;
-use crate::timeouts::{Deadline, STOPPED, TASKS};
-use crate::wire::crash::CrashNotice;
+use crate::api::codec;
+use crate::diag::stack_frame::StackFrame;
+use crate::os;
+use crate::os::crash_notice::CrashNotice;
+use crate::util::timeouts::{Deadline, STOPPED};
+
+/// How long the origin may read the tasks of all nodes of a failed test. It fits into the grace period of an interrupt.
+const TASK_SCAN: Duration = Duration::from_secs(6);
 
 /// The stacks of several nodes at one moment.
 #[derive(Clone, Default)]
@@ -64,7 +68,7 @@ impl Stacks {
 
     /// Reads the tasks of the nodes, which must still run, and ranks them with the threads. An interrupt leaves less time.
     pub(crate) fn inspect(&self, is_interrupted: bool) {
-        self.0.inspect(if is_interrupted { TASKS / 3 } else { TASKS });
+        self.0.inspect(if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN });
     }
 
     /// What may keep the nodes from answering. `failure` is the failure of the test.
@@ -101,7 +105,7 @@ impl Stacks {
 pub(crate) fn copied() -> Vec<u8> {
     let tasks = fs::read_dir("/proc/self/task").into_iter().flatten();
     let tids = tasks.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    let (others, deadline) = (tids.filter(|tid| *tid != sys::thread_id()), Deadline::after(STOPPED));
+    let (others, deadline) = (tids.filter(|tid| *tid != os::thread_id()), Deadline::after(STOPPED));
     let mut threads: Vec<_> = others.filter_map(|tid| ThreadSample::of_own(tid, deadline)).collect();
     let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
     let (maps, status) = (read("maps"), read("status"));
@@ -147,7 +151,7 @@ pub(crate) struct OwnThread(u32);
 
 impl OwnThread {
     pub(crate) fn current() -> Self {
-        Self(sys::thread_id())
+        Self(os::thread_id())
     }
 
     /// Says where the user's code is in this thread, and who has called it.

@@ -1,6 +1,6 @@
 //! The threads and tasks of a node, as plain data for reports.
 
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 
 /// The threads and tasks of one node.
 #[derive(Clone, Debug)]

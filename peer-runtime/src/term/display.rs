@@ -4,7 +4,7 @@ use std::fmt::{self, Display, Formatter, Write};
 
 use super::reader::{Reader, magnitude, signed};
 use super::value::{Atom, Pairs, Pid, Reference, Term};
-use crate::truncate;
+use crate::util::truncate;
 
 /// How many bytes an error shows of a term.
 const SHOWN: usize = 200;

@@ -13,9 +13,9 @@ use super::hints;
 use crate::harness::declare::{ShouldPanic, Test};
 use crate::harness::report::{Format, ReportSettings};
 use crate::harness::settings::Settings;
-use crate::name;
-use crate::setting;
-use crate::slots;
+use crate::resources::slots;
+use crate::util::name;
+use crate::util::setting;
 
 const FORMATS: &[(&str, Format)] = &[
     ("pretty", Format::Pretty),

@@ -1,14 +1,16 @@
 //! Interrupts the run on SIGINT and SIGTERM.
 
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::harness::run::Cancel;
-use crate::io_thread;
-use crate::sys;
-use crate::timeouts::SAME_INTERRUPT;
+use crate::os;
+use crate::util::io_thread;
+
+/// A SIGTERM this soon after an interrupt repeats it: `timeout` signals both its child and the process group.
+const SAME_INTERRUPT: Duration = Duration::from_secs(1);
 
 /// The exit status after a second interrupt. Shells use it for a command that SIGINT killed.
 const INTERRUPTED_AGAIN: i32 = 130;
@@ -27,7 +29,7 @@ pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
             }
             if cancel.is_interrupted() {
                 // The keeper ends everything below this process.
-                sys::exit_now(INTERRUPTED_AGAIN);
+                os::exit_now(INTERRUPTED_AGAIN);
             }
             first = Some(Instant::now());
             cancel.interrupt();

@@ -6,8 +6,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::SystemTime;
 
-use crate::error::Error;
-use crate::failure::Failure;
+use crate::diag::error::Error;
+use crate::diag::failure::Failure;
 
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]

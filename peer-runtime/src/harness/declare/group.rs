@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::moment::Moment;
-use crate::registry::SourceLocation;
+use crate::protocol::registry::SourceLocation;
 
 /// Every `#[peer_group]` of this executable, and the arguments of `peer::main!`, if it has any.
 #[cfg(not(test))]

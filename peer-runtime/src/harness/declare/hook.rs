@@ -11,7 +11,7 @@ use super::body::{BodyError, Outcome};
 use super::fixture::{Kind, Value};
 use super::inputs::{Inputs, Requirement};
 use super::moment::Moment;
-use crate::registry::SourceLocation;
+use crate::protocol::registry::SourceLocation;
 
 /// Every hook of this executable.
 #[cfg(not(test))]

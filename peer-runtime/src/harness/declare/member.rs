@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::error::Error;
-use crate::options::NamedPorts;
+use crate::api::options::NamedPorts;
+use crate::diag::error::Error;
 use crate::scope;
 
 /// A node of a `#[peer_test]` before its start. A start option that is a closure receives it.

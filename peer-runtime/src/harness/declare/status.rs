@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::timeouts;
+use crate::util::timeouts;
 
 /// The status of a test, which an `#[end_per_testcase]` hook can take; Common Test's `tc_status`.
 ///

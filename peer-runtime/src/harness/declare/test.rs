@@ -9,10 +9,10 @@ use super::group::Repeat;
 use super::inputs::{Inputs, Requirement};
 use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
-use crate::failure::Failure;
-use crate::options::{Connection, Crashes, StartOptions};
+use crate::api::options::{Connection, Crashes, StartOptions};
+use crate::diag::failure::Failure;
 use crate::origin::Peer;
-use crate::registry::SourceLocation;
+use crate::protocol::registry::SourceLocation;
 
 /// Every `#[peer_test]` of this executable.
 #[cfg(not(test))]

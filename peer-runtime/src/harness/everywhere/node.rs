@@ -8,21 +8,21 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
-use crate::awaits;
-use crate::codec;
-use crate::failure;
+use crate::api::codec;
+use crate::api::mailbox::Address;
+use crate::diag::failure;
+use crate::diag::panic::{self, Skip};
 use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test};
 use crate::harness::outcome::{Fault, RankError};
-use crate::mailbox::Address;
-use crate::mutex::Mutex;
 use crate::node;
-use crate::panic::{self, Skip};
-use crate::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
+use crate::os;
+use crate::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
 use crate::scope;
 use crate::stacks::OwnThread;
-use crate::sys;
-use crate::threads;
-use crate::timeouts::PLACE;
+use crate::stacks::awaits;
+use crate::util::mutex::Mutex;
+use crate::util::threads;
+use crate::util::timeouts::PLACE;
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
@@ -104,7 +104,7 @@ async fn run(job: Job) -> Result<(), RankError> {
     let _ = COMMENTS.set((job.rank, job.comments.clone()));
     let (done, outcome) = oneshot::channel();
     let run = move || {
-        sys::watch_this_thread();
+        os::watch_this_thread();
         on_own_thread(test, body, Rank::new(job.rank, job.names, job.homes), done);
     };
     if let Err(error) = threads::spawn(&test.path(), run) {
@@ -148,7 +148,7 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
 }
 
 fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
-    let runtime = match test.runtime().build(sys::watch_this_thread) {
+    let runtime = match test.runtime().build(os::watch_this_thread) {
         Ok(runtime) => runtime,
         // Fails, here and below, if the origin has given up.
         Err(error) => return drop(done.send(Err(failed(format!("cannot start the tokio runtime: {error}"))))),

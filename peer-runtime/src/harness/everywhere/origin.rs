@@ -1,15 +1,21 @@
 //! The origin's side of an `everywhere` test: calls the body on each node, and finds the first failure.
 
+use std::time::Duration;
+
 use super::node::{self, Comment, Job};
-use crate::codec;
-use crate::error::Error;
+use crate::api::codec;
+use crate::api::mailbox::Mailbox;
+use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Test};
 use crate::harness::outcome::{Fault, RankCause, RankError, RankFailure};
-use crate::io_thread::{self, Pending};
-use crate::mailbox::Mailbox;
 use crate::origin::{Peer, attach};
 use crate::scope::{self, Scope};
-use crate::timeouts::{Deadline, FIRST_CAUSE, NAMES, UNLIMITED};
+use crate::util::io_thread::{self, Pending};
+use crate::util::timeouts::{Deadline, NAMES, UNLIMITED};
+
+/// From the first failure of a rank until the test stops waiting for other ranks that are failing: one of them may be
+/// the cause.
+const FIRST_CAUSE: Duration = Duration::from_secs(1);
 
 /// A name that no test uses by accident.
 const COMMENTS: &str = "peer: comments of ranks";

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::fault::Fault;
 use super::first_cause::FirstCause;
 use super::peers::Peers;
-use crate::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
+use super::problem::Fault;
+use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
 use crate::scope::{Line, Scope};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
@@ -35,7 +35,7 @@ pub(crate) struct AttemptOutcome {
     pub(crate) failed_at: Option<Instant>,
     /// The files of the nodes, as they were at the failure.
     #[cfg(feature = "harness")]
-    pub(crate) files: Option<crate::bundle::Files>,
+    pub(crate) files: Option<crate::harness::bundle::Files>,
 }
 
 impl AttemptOutcome {
@@ -43,10 +43,13 @@ impl AttemptOutcome {
     #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
         #[cfg(feature = "harness")]
-        if self.files.is_none() && crate::bundle::is_wanted() && !self.fault.as_ref().is_some_and(Fault::is_skip) {
+        if self.files.is_none()
+            && crate::harness::bundle::is_wanted()
+            && !self.fault.as_ref().is_some_and(Fault::is_skip)
+        {
             let nodes: Vec<_> = scope.and_outer().flat_map(Scope::peers).map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
-            self.files = Some(crate::bundle::Files::copy(scope.directory(), groups, &nodes));
+            self.files = Some(crate::harness::bundle::Files::copy(scope.directory(), groups, &nodes));
         }
     }
 

@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::fault::Fault;
 use super::node_panics::unwound;
 use super::peers::Peers;
+use super::problem::Fault;
+use crate::diag::reason::Reason;
 use crate::harness::declare::BodyError;
-use crate::reason::Reason;
 use crate::scope::{Line, PrintedPanic, Scope};
-use crate::setting;
 use crate::stacks::{Hang, Suspect};
-use crate::timeouts::{self, RECENT_PANIC};
+use crate::util::setting;
+use crate::util::timeouts::{self};
+
+/// A panic that a node survived is the cause of a failure that follows within this time.
+const RECENT_PANIC: Duration = Duration::from_secs(1);
 
 /// How many candidates are listed, and how many survived panics.
 const LISTED: usize = 3;

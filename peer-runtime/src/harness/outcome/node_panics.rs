@@ -1,15 +1,19 @@
 //! The panics in the nodes of a failed test: those that they print, log, or list on request.
 
 use std::collections::BTreeSet;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
+use crate::diag::panic::{self, LIST, Listed};
+use crate::diag::stack_frame::StackFrame;
 use crate::origin::Snapshot;
-use crate::panic::{self, LIST, Listed};
 use crate::scope::{Line, PrintedPanic, Scope};
-use crate::stack_frame::StackFrame;
 use crate::stacks::Stacks;
-use crate::timeouts::{Deadline, PANIC_LIST};
-use crate::{sanitize, truncate};
+use crate::util::sanitize;
+use crate::util::timeouts::Deadline;
+use crate::util::truncate;
+
+/// How long the nodes of a failed test may take to list their panics.
+const PANIC_LIST: Duration = Duration::from_millis(500);
 
 /// How many logged panics are read, how many lines of a backtrace, and how many bytes of a message.
 const LOGGED: usize = 256;

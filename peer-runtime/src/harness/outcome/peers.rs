@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use super::fault::Fault;
 use super::node_panics::NodePanics;
+use super::problem::Fault;
 use crate::origin::Snapshot;
-use crate::registry;
+use crate::protocol::registry;
 use crate::scope::Scope;
 use crate::stacks::{Functions, Stacks, Watch};
-use crate::timeouts::{Deadline, QUESTIONS};
+use crate::util::timeouts::{Deadline, QUESTIONS};
 
 /// The peers as they were when the attempt ended.
 #[derive(Clone, Default)]

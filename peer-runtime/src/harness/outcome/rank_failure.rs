@@ -5,8 +5,8 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Error;
-use crate::panic::RemotePanic;
+use crate::diag::error::Error;
+use crate::diag::panic::RemotePanic;
 
 /// Why the body did not pass, as its node reports it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -116,7 +116,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::error::ErrorKind;
+    use crate::diag::error::ErrorKind;
 
     #[test]
     fn failures_sort_before_skips_and_lost_nodes_first() {

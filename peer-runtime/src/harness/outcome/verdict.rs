@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fault::Fault;
+use super::problem::Fault;
 use crate::harness::declare::{ShouldPanic, Test};
 
 /// The verdict on a test or a hook.

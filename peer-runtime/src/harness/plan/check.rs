@@ -2,7 +2,7 @@
 
 use super::tree::{Branch, Item};
 use crate::harness::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
-use crate::registry::SourceLocation;
+use crate::protocol::registry::SourceLocation;
 use crate::scope::Nodes;
 
 /// Returns a sentence for each mistake in the declarations. `suite` is the plan of all of them.

@@ -1,7 +1,7 @@
 //! The plan: which tests run in which groups, between which hooks, in the order of the sources.
 
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
-use crate::registry::SourceLocation;
+use crate::protocol::registry::SourceLocation;
 
 /// A group and everything in it. The outermost group is the suite, and so the whole plan.
 pub(crate) struct Branch {

@@ -2,7 +2,7 @@
 
 use super::tree::{Branch, Item};
 use crate::harness::declare::Test;
-use crate::slots;
+use crate::resources::slots;
 
 /// How many slots a test takes.
 pub(crate) fn weight(test: &Test) -> u32 {

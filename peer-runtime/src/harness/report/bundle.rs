@@ -12,15 +12,15 @@ use super::render::nodes::{local, seconds};
 use super::render::palette::Palette;
 use super::render::result::{Rendered, skip_reason};
 use super::{json, plain};
-use crate::bundle::{self, Bundle, Core, github, index};
+use crate::harness::bundle::{self, Bundle, Core, github, index};
 use crate::harness::declare::BodyError;
 use crate::harness::event::Finished;
 use crate::harness::outcome::{AttemptOutcome, Fault, Peers, Verdict};
 use crate::harness::running;
 use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
-use crate::setting;
-use crate::truncate;
+use crate::util::setting;
+use crate::util::truncate;
 
 /// How much output a bundle has at most, in bytes: the newest lines.
 const OUTPUT: usize = 4 << 20;

@@ -3,16 +3,19 @@
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 use std::sync::{OnceLock, mpsc};
+use std::time::Duration;
 
 use super::plain;
 use super::render::notes::{caller, error_line};
 use crate::harness::event::{Event, EventSink};
 use crate::harness::runner;
 use crate::harness::running;
-use crate::host;
-use crate::process;
-use crate::sys;
-use crate::timeouts::EXIT_REPORTED;
+use crate::os;
+use crate::process::client;
+use crate::process::host;
+
+/// From a test's call of `exit` until the reports so far are written. Their reader may have stopped reading.
+const EXIT_REPORTED: Duration = Duration::from_secs(5);
 
 /// The exit status of a failed run. Libtest uses the same.
 const FAILED: c_int = 101;
@@ -48,7 +51,7 @@ impl ExitGuard {
 /// Guards this process until it ends, whenever tests run in it. Further calls do nothing.
 pub(crate) fn arm() {
     if GUARDED.swap(std::process::id(), Ordering::SeqCst) == 0 {
-        sys::at_exit_with(on_exit);
+        os::at_exit_with(on_exit);
     }
 }
 
@@ -64,14 +67,14 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
     let running = running::names();
     let why = format!("{} called std::process::exit and ended the run", caller(&running));
     #[cfg(feature = "harness")]
-    if !running.is_empty() && crate::bundle::is_wanted() {
+    if !running.is_empty() && crate::harness::bundle::is_wanted() {
         // This thread has lost its thread-locals. Without another one, or after a time-out, there is no bundle.
         let (why, (written, done)) = (why.clone(), mpsc::channel::<()>());
         let write = move || {
             super::bundle::of_exit(&why);
             drop(written);
         };
-        let _ = crate::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
+        let _ = crate::util::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
     }
     if let Some(sink) = SINK.get() {
         let (printed, reported) = mpsc::sync_channel(1);
@@ -95,6 +98,6 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
 /// Ends the process with this status instead of that of `exit`. Skips all remaining exit handlers.
 fn end_process(status: c_int) -> ! {
     host::leave_all();
-    process::end_keeper();
-    sys::exit_now(status)
+    client::end_keeper();
+    os::exit_now(status)
 }

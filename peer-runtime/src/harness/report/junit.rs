@@ -15,7 +15,7 @@ use super::render::result::{Rendered, skip_reason};
 use super::terminal::Terminal;
 use crate::harness::event::Event;
 use crate::harness::outcome::Verdict;
-use crate::name;
+use crate::util::name;
 
 pub(super) struct JUnit {
     /// The path as the user gave it, for errors.

@@ -15,9 +15,9 @@ use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
 use crate::harness::outcome::Fault;
 use crate::harness::settings;
-use crate::sanitize;
 use crate::scope::Line;
-use crate::timeouts::debugged;
+use crate::util::sanitize;
+use crate::util::timeouts::debugged;
 
 fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))

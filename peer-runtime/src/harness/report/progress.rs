@@ -7,7 +7,10 @@ use indicatif::ProgressBar;
 
 use super::render::palette::Palette;
 use crate::harness::event::{Event, Running};
-use crate::timeouts::{self, FRAME};
+use crate::util::timeouts::{self};
+
+/// Between two drawings of the progress line.
+const REDRAW: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct Progress {
@@ -58,7 +61,7 @@ impl Progress {
     pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
         let due = self.entries.iter().filter_map(Entry::due).min();
         let due = due.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
-        if bar.is_hidden() { due } else { due.min(FRAME) }
+        if bar.is_hidden() { due } else { due.min(REDRAW) }
     }
 
     /// Takes the tests and hooks whose next report is due, each with the time for which it has been running.
@@ -80,7 +83,7 @@ impl Progress {
 
     /// Draws the progress line, unless it was drawn a moment ago.
     pub(super) fn draw(&mut self, bar: &ProgressBar) {
-        if bar.is_hidden() || self.drawn.is_some_and(|drawn| drawn.elapsed() < FRAME) {
+        if bar.is_hidden() || self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW) {
             return;
         }
         self.drawn = Some(Instant::now());

@@ -6,7 +6,7 @@ use super::render::notes::Activity;
 use crate::harness::event::Running;
 use crate::harness::outcome::Peers;
 use crate::harness::running;
-use crate::timeouts::{Deadline, QUESTIONS};
+use crate::util::timeouts::{Deadline, QUESTIONS};
 
 /// Prints where the nodes of all running tests and hooks are.
 pub(crate) fn print_running() {

@@ -9,8 +9,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::render::palette::Palette;
 use super::settings::{Format, ReportSettings};
-use crate::sanitize;
-use crate::setting;
+use crate::util::sanitize;
+use crate::util::setting;
 
 pub(super) struct Terminal {
     out: Box<dyn Write + Send>,

@@ -9,7 +9,7 @@ use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_o
 use super::plain;
 use super::render::result::{Rendered, skip_reason};
 use crate::harness::outcome::Verdict;
-use crate::sanitize;
+use crate::util::sanitize;
 
 /// The height of nextest's progress bar with its list of running tests. A redraw erases as many lines.
 const PROGRESS_LINES: usize = 10;

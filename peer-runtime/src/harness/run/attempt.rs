@@ -7,14 +7,14 @@ use super::booting::Booting;
 use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
 use super::worker::{Job, Purpose, Worker};
+use crate::api::options::Crashes;
 use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
 use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, passes};
-use crate::mutex::Mutex;
-use crate::options::Crashes;
 use crate::scope::{Scope, Show};
-use crate::timeouts;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts;
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]

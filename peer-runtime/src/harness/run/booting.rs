@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
 
-use crate::error::Error;
+use crate::api::options::StartOptions;
+use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Each, Member, Test};
 use crate::harness::outcome::Fault;
-use crate::options::StartOptions;
 use crate::origin::{AfterRestart, Handle, Peer};
 use crate::scope::{Nodes, Scope, ct_peer};
 

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::mutex::Mutex;
-use crate::process;
-use crate::timeouts::{self, Deadline};
+use crate::process::client;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, Deadline};
 
 type Callback = Box<dyn Fn() + Send + Sync>;
 
@@ -46,7 +46,7 @@ impl Drop for Subscription {
 impl Cancel {
     /// Interrupts the run. Must be called only once.
     pub(crate) fn interrupt(&self) {
-        process::interrupted();
+        client::interrupted();
         let callbacks = self.0.callbacks.lock();
         self.0.at.send_replace(Some(timeouts::now()));
         callbacks.iter().for_each(|(_, callback)| callback());

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::cancel::Cancel;
 use super::worker::{Job, Purpose, Worker};
+use crate::api::options::Crashes;
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, Peers};
-use crate::options::Crashes;
 use crate::scope::{self, Scope, Show};
-use crate::timeouts;
+use crate::util::timeouts;
 
 /// Owns the peers that an init started, so they run until the group ends.
 pub(super) struct GroupScope {

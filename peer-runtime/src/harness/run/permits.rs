@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::cancel::{Cancel, Subscription};
-use crate::mutex::{Condvar, Mutex};
-use crate::slots::{self, Wait};
+use crate::resources::slots::{self, Wait};
+use crate::util::mutex::{Condvar, Mutex};
 
 /// Grants the slots of a run or of a group's reservation. Only one thread asks for slots, so it decides the order.
 #[derive(Clone)]

@@ -8,8 +8,8 @@ use crate::harness::declare::Test;
 use crate::harness::event::{Event, EventSink, Finished, Running, Summary, UnitKind};
 use crate::harness::outcome::{AttemptOutcome, Fault, SkippedBy, Verdict};
 use crate::harness::running;
-use crate::mutex::Mutex;
 use crate::scope::Scope;
+use crate::util::mutex::Mutex;
 
 pub(super) struct Results<'a> {
     sink: &'a EventSink,

@@ -18,10 +18,12 @@ use crate::harness::event::{Event, EventSink, Finished, Note, Summary, UnitKind}
 use crate::harness::outcome::{AttemptOutcome, Fault, SkippedBy, Verdict};
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
-use crate::mutex::Mutex;
+use crate::resources::slots::{self, Wait};
 use crate::scope::{Scope, Show};
-use crate::slots::{self, Wait};
-use crate::timeouts::TIMETRAP;
+use crate::util::mutex::Mutex;
+
+/// The time limit of a test without a `timetrap` of its own.
+const TIMETRAP: Duration = Duration::from_secs(60);
 
 /// Runs a plan and sends its events to `sink`, the summary last.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {

@@ -12,16 +12,24 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::cancel::{Cancel, Subscription};
-use crate::awaits;
+use crate::diag::panic::{self, Skip};
 use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value};
 use crate::harness::outcome::{Fault, PanicFault, Peers};
-use crate::io_thread;
-use crate::panic::{self, Skip};
 use crate::scope::{self, Scope, Show};
-use crate::setting;
 use crate::stacks::OwnThread;
-use crate::threads;
-use crate::timeouts::{self, BLOCKED_INTERRUPTED, BLOCKED_TEST, BLOCKED_TIMED_OUT, Deadline, PLACE, STOPPED_TEST};
+use crate::stacks::awaits;
+use crate::util::io_thread;
+use crate::util::setting;
+use crate::util::threads;
+use crate::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
+
+/// From the moment when a test is abandoned, for example by its timetrap, until it has dropped what it owned. Then its
+/// end hooks run in any case.
+const STOPPED_TEST: Duration = Duration::from_secs(1);
+/// From the end of a test's scope until its thread has ended; then the thread is abandoned.
+const BLOCKED_TEST: Duration = Duration::from_secs(10);
+/// The same for a thread that did not stop when its test timed out.
+const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
 
 /// Turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";

@@ -7,9 +7,9 @@ use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 use crate::harness::report;
 use crate::harness::run::Cancel;
 use crate::harness::runner;
-use crate::sys;
-use crate::threads;
-use crate::timeouts::INTERRUPT_GRACE;
+use crate::os;
+use crate::util::threads;
+use crate::util::timeouts::INTERRUPT_GRACE;
 
 /// How many tests have started and are not reported yet.
 static UNREPORTED: Mutex<usize> = Mutex::new(0);
@@ -19,7 +19,7 @@ static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     // A cancelled job sends SIGINT, and nextest forwards it. Without nextest, Ctrl-C ends libtest at once.
     let signals: &[_] = if runner::is_nextest() { &[libc::SIGTERM, libc::SIGINT] } else { &[libc::SIGTERM] };
     let watched = UnixStream::pair().and_then(|(reader, writer)| {
-        threads::spawn("peer-signals", move || terminate(reader)).map(|_| sys::defer_signals(signals, writer))
+        threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
     });
     if let Err(error) = watched {
         report::problems(&[format!("cannot watch signals: {error}; SIGTERM will leave no report")]);
@@ -46,7 +46,7 @@ fn terminate(mut signals: UnixStream) {
         CANCEL.interrupt();
         let count = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
         drop(REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
-        sys::die_of(signal[0].into());
-        sys::exit_now(128 + i32::from(signal[0]));
+        os::die_of(signal[0].into());
+        os::exit_now(128 + i32::from(signal[0]));
     }
 }

@@ -1,15 +1,19 @@
 //! Calls to a node of Erlang that the origin makes itself, and the exceptions of all calls.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use crate::dist::encoded;
-use crate::error::{Class, Exception};
-use crate::io_thread;
+use crate::diag::error::{Class, Exception};
+use crate::distribution::encoded;
 use crate::origin::pending_calls::{CallAnswer, QUESTION};
 use crate::origin::shared::PeerShared;
+use crate::protocol::wire::message::{self, Function, Refusal, ToPeer};
 use crate::term::{self, Atom, Term};
-use crate::timeouts::{Deadline, EXCEPTION_TEXT};
-use crate::wire::message::{self, Function, Refusal, ToPeer};
+use crate::util::io_thread;
+use crate::util::timeouts::Deadline;
+
+/// The text of an exception, which the node of Erlang makes itself.
+const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
 /// Starts the applications of a node that has booted. Then the node counts as started. Returns false if one fails.
 pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: String) -> bool {

@@ -6,27 +6,27 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
-use crate::dist::gen_server::{self, Request};
-use crate::dist::{self, Event, NodeEvent, Outcome, Process};
-use crate::error::Error;
-use crate::io_thread::{self, Pending};
-use crate::link::packets::Packets;
-use crate::name;
+use crate::diag::error::Error;
+use crate::distribution::gen_server::{self, Request};
+use crate::distribution::{self, Event, NodeEvent, Outcome, Process};
 use crate::origin::connection::{ConnectionContext, ConnectionEvent};
+use crate::protocol::erlang::packets::Packets;
 use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Term, writer};
-use crate::timeouts::{Deadline, UNLIMITED};
+use crate::util::io_thread::{self, Pending};
+use crate::util::name;
+use crate::util::timeouts::{Deadline, UNLIMITED};
 
 /// The node of this process for peers that name no other. Each cookie has one for short names and one for long names. The
 /// default cookie is random.
-pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<dist::Member, Error> {
-    static NODES: Mutex<Vec<(Option<String>, bool, dist::Node)>> = Mutex::const_new(Vec::new());
+pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<distribution::Member, Error> {
+    static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> = Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
     if let Some((.., node)) = nodes.iter().find(|node| (node.0.as_deref(), node.1) == (cookie, is_long)) {
         return Ok(node.member());
     }
     let name = format!("{}@{}", name::random_name(None), if is_long { "127.0.0.1" } else { "localhost" });
-    let options = cookie.map_or_else(dist::node, |cookie| dist::node().cookie(cookie));
+    let options = cookie.map_or_else(distribution::node, |cookie| distribution::node().cookie(cookie));
     // Its peers are on this machine, where the kernel reports their end. A silent one is only paused.
     let node = options.name(name).ticktime(UNLIMITED).start().await?;
     let member = node.member();
@@ -36,7 +36,7 @@ pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<dist
 
 /// Carries the control connection between `socket` and the node that has the pid of `process`, until the socket is closed.
 pub(super) fn carry(
-    member: dist::Member,
+    member: distribution::Member,
     mut process: Process,
     socket: UnixStream,
     context: ConnectionContext,
@@ -77,7 +77,7 @@ pub(super) fn carry(
 }
 
 struct Control {
-    member: Arc<dist::Member>,
+    member: Arc<distribution::Member>,
     /// Known when it has started.
     node: Option<Atom>,
     /// The calls in flight. Each becomes the reply.
@@ -89,7 +89,7 @@ impl Control {
     fn report_silence(&self, change: NodeEvent, context: &ConnectionContext) {
         if let NodeEvent::Down { node, reason } = change
             && self.node == Some(node)
-            && reason.starts_with(dist::WAS_SILENT)
+            && reason.starts_with(distribution::WAS_SILENT)
         {
             context.shared.note(&format!("lost the control connection: {reason}"));
             context.report(ConnectionEvent::Silent);

@@ -12,10 +12,10 @@ use serde::de::DeserializeOwned;
 
 use super::super::call::Call;
 use super::super::shared::PeerShared;
-use crate::error::{Error, ErrorKind};
+use crate::diag::error::{Error, ErrorKind};
+use crate::protocol::wire::message::Function;
 use crate::term::{Atom, Charlist, Term};
-use crate::timeouts::CALL;
-use crate::wire::message::Function;
+use crate::util::timeouts::CALL;
 
 const EVAL: &str = "eval";
 

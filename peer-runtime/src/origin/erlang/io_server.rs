@@ -8,13 +8,13 @@ use super::super::output::Source;
 use super::super::pending_calls::CallAnswer;
 use super::super::shared::PeerShared;
 use super::calls::{call, call_encoded};
-use crate::io_thread;
-use crate::options::Input;
+use crate::api::options::Input;
+use crate::protocol::wire::message::{self, ToPeer};
 use crate::term::printed::Printed;
 use crate::term::reader::Reader;
 use crate::term::{self, Atom, Term};
-use crate::timeouts::{CALL, Deadline};
-use crate::wire::message::{self, ToPeer};
+use crate::util::io_thread;
+use crate::util::timeouts::{CALL, Deadline};
 
 fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))

@@ -7,12 +7,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use super::tools;
-use crate::dist::{self, Member, flags};
-use crate::launch::erlang::{self as launch, Release, add_flags, set_defaults, variable};
-use crate::name;
-use crate::options::{EnvValue, Erlang, StartOptions};
-use crate::process::SpawnRequest;
+use crate::api::options::{EnvValue, Erlang, StartOptions};
+use crate::distribution::{self, Member, flags};
+use crate::process::client::SpawnRequest;
+use crate::process::launch::erlang::{self as launch, Release, add_flags, set_defaults, variable};
 use crate::term::Atom;
+use crate::util::name;
 
 /// Whether the node has a long name, as far as its options say.
 pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {
@@ -146,7 +146,7 @@ impl Setup<'_> {
 
     /// Where the node listens. `None` if the cluster listens on all interfaces, and the node has no host of its own.
     async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, String> {
-        let address = dist::address(host).await;
+        let address = distribution::address(host).await;
         if self.options.host.is_none() {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }

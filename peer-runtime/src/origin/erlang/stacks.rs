@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::calls::call;
 use crate::origin::shared::PeerShared;
 use crate::term::{Atom, Charlist, Pid, Term};
-use crate::threads;
-use crate::timeouts::{ANSWER, Deadline};
+use crate::util::threads;
+use crate::util::timeouts::{ANSWER, Deadline};
 
 /// Finds the processes of the other calls, oldest first. The same process monitors them as this call; over distribution,
 /// they have the same group leader instead.

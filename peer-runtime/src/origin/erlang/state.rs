@@ -8,10 +8,10 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::sync::Notify;
 
-use crate::dist::{Member, Process, encoded};
-use crate::mutex::Mutex;
+use crate::distribution::{Member, Process, encoded};
+use crate::protocol::wire::message::{BootSpec, Connect};
 use crate::term::{Atom, Term};
-use crate::wire::message::{BootSpec, Connect};
+use crate::util::mutex::Mutex;
 
 /// What the origin keeps for such a node.
 #[derive(Debug, Default)]

@@ -4,14 +4,18 @@ use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use crate::io_thread;
-use crate::launch::{self, erlang::variable};
-use crate::link::reader::Reader;
-use crate::options::{Exec, StartOptions};
-use crate::process::{self, Output, SpawnRequest, Spawned};
-use crate::reason::Reason;
-use crate::timeouts::{self, Deadline, ERLANG_TOOL};
+use crate::api::options::{Exec, StartOptions};
+use crate::diag::reason::Reason;
+use crate::process::client::{self, Output, SpawnRequest, Spawned};
+use crate::process::launch::{self, erlang::variable};
+use crate::protocol::link::reader::Reader;
+use crate::util::io_thread;
+use crate::util::timeouts::{self, Deadline};
+
+/// A command before the start of an Erlang node: a shim that names its installation, or the `env.sh` of a release.
+const ERLANG_TOOL: Duration = Duration::from_secs(30);
 
 /// The most bytes that are kept of each output.
 const KEPT: usize = 4 << 20;
@@ -76,7 +80,7 @@ pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(
 /// The standard output of a command. Errors call it `name`.
 async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, String> {
     let failed = |why: String| format!("`{}` failed: {why}", name.display());
-    let spawned = process::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
+    let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
     let Spawned { process, stdin, frames, console } = spawned.map_err(|error| failed(error.to_string()))?;
     drop(stdin);
     let ended = async {

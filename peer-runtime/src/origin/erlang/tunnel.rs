@@ -7,15 +7,15 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::dist::Item;
-use crate::io_thread;
-use crate::link::packets::Packets;
-use crate::link::reader::Reader;
-use crate::link::tunnel;
+use crate::distribution::Item;
 use crate::origin::connection::{ConnectionContext, FrameReader};
+use crate::protocol::erlang::packets::Packets;
+use crate::protocol::erlang::tunnel;
+use crate::protocol::link::reader::Reader;
+use crate::protocol::wire::frame::Stream;
 use crate::term::Term;
-use crate::timeouts::{Deadline, LAST_WORDS};
-use crate::wire::frame::Stream;
+use crate::util::io_thread;
+use crate::util::timeouts::{Deadline, LAST_WORDS};
 
 /// Carries the frames of a node, whose first message is its pid. The task ends when all frames are handled.
 pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {

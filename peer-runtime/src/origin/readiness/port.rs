@@ -6,8 +6,8 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
-use crate::io_thread;
-use crate::timeouts::{ANSWER, Deadline, display};
+use crate::util::io_thread;
+use crate::util::timeouts::{ANSWER, Deadline, display};
 
 /// Connects, and closes the connection. The error says what happened instead.
 pub(super) async fn connect(at: SocketAddr) -> Result<(), String> {

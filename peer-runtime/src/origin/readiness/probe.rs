@@ -1,16 +1,20 @@
 //! One run of the command whose exit status shows whether a program is ready.
 
 use std::io;
+use std::time::Duration;
 
 use rustix::io::Errno;
 use tokio::sync::watch;
 
 use super::super::last_output::Tail;
-use crate::io_thread;
-use crate::link::reader::Reader;
-use crate::process::Spawned;
-use crate::reason::Reason;
-use crate::timeouts::{Deadline, GONE, KILLED, PROBE, display};
+use crate::diag::reason::Reason;
+use crate::process::client::Spawned;
+use crate::protocol::link::reader::Reader;
+use crate::util::io_thread;
+use crate::util::timeouts::{Deadline, GONE, KILLED, display};
+
+/// One run of a program's probe; then it is killed.
+const PROBE: Duration = Duration::from_secs(5);
 
 /// The lines of its output in an error.
 const LINES: usize = 10;

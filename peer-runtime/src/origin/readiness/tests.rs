@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
 use super::{Search, connect};
-use crate::io_thread;
+use crate::util::io_thread;
 
 /// A port without a listener, which Linux may also choose as the source port of a connection.
 fn even_port() -> SocketAddr {

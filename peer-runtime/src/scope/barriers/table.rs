@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use tokio::task::AbortHandle;
 
-use crate::barrier::{AnswerFn, Broken, Members, Verdict, Who};
-use crate::error::Break;
+use crate::api::barrier::{AnswerFn, Broken, Members, Verdict, Who};
+use crate::diag::error::Break;
 
 /// The most participants that may wait at the barriers of one scope.
 const ROOM: usize = 65_536;

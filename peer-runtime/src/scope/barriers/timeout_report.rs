@@ -4,10 +4,10 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::table::{Meeting, Wait};
-use crate::barrier::{Broken, Members, Who};
-use crate::error::Break;
+use crate::api::barrier::{Broken, Members, Who};
+use crate::diag::error::Break;
 use crate::origin::Snapshot;
-use crate::timeouts;
+use crate::util::timeouts;
 
 pub(super) struct TimeoutReport<'a> {
     pub(super) whose: &'a str,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 
 /// A thread that runs the user's code, or a branch of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::actor::{Actor, Progress, WaitKind};
 use super::graph::Graph;
 use super::inspect::Inspection;
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 
 /// The score from which a suspect is a cause, and not only a candidate.
 pub(super) const STRONG: u32 = 4;

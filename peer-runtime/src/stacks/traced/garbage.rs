@@ -8,8 +8,8 @@ use super::memory::Memory;
 use super::module;
 use super::sample::Sample;
 use super::tasks::{Task, TaskTypes, Tasks};
-use crate::mutex::Mutex;
-use crate::timeouts::{Deadline, UNLIMITED};
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{Deadline, UNLIMITED};
 
 /// Reads each task of this process with `input` laid over its memory, at an offset that the first byte chooses. The
 /// process needs full debug information, and tasks that do not end.

@@ -13,9 +13,9 @@ use super::sections::{Elf, section};
 use super::symbols::Symbols;
 use super::tasks::TaskTypes;
 use super::units::Units;
-use crate::mutex::Mutex;
-use crate::stack_frame::StackFrame;
-use crate::sys;
+use crate::diag::stack_frame::StackFrame;
+use crate::os;
+use crate::util::mutex::Mutex;
 
 /// A file with code. It stays mapped and parsed until this process ends, because most failures of a run need the same
 /// files.
@@ -41,7 +41,7 @@ impl Module {
         if let Some((_, module)) = modules.iter().find(|(known, _)| *known == id) {
             return Some(module);
         }
-        let object = &*Box::leak(Box::new(object::File::parse(sys::map_file(file).ok()?).ok()?));
+        let object = &*Box::leak(Box::new(object::File::parse(os::map_file(file).ok()?).ok()?));
         let (symbols, units, names, tasks, has_hyper) = Default::default();
         let module = &*Box::leak(Box::new(Self { object, symbols, units, names, tasks, has_hyper }));
         modules.push((id, module));

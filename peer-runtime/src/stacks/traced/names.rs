@@ -10,7 +10,7 @@ use addr2line::gimli::{DebugAranges, Dwarf, Section};
 use super::sections::{Elf, section};
 use super::symbols::{Symbols, demangled};
 use super::units::{self, Data, Unit, Units};
-use crate::stack_frame::{StackFrame, is_users_file, released_package};
+use crate::diag::stack_frame::{StackFrame, is_users_file, released_package};
 
 /// The most bytes of code without a line that are skipped.
 const UNNUMBERED: u64 = 1024;

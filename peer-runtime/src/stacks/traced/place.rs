@@ -1,6 +1,6 @@
 //! Where the user's code is in a stack.
 
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 
 /// How many callers a path has.
 const CALLERS: usize = 5;

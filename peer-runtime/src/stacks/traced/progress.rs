@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use super::actor::Progress;
-use crate::timeouts::PROGRESS;
+use crate::util::timeouts::PROGRESS;
 
 /// The counters of a thread at one moment.
 #[derive(Clone, Copy)]

@@ -7,10 +7,10 @@ use std::thread;
 
 use serde::{Deserialize, Serialize};
 
-use crate::mutex::Mutex;
-use crate::sys::{self, Registers, TracedThread};
-use crate::timeouts::{Deadline, STOPPED};
-use crate::wire::crash::CrashNotice;
+use crate::os::crash_notice::CrashNotice;
+use crate::os::{self, Registers, TracedThread};
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{Deadline, STOPPED};
 
 /// The most that is copied of one stack, and of all stacks of a process, in bytes.
 const STACK: usize = 256 << 10;
@@ -60,7 +60,7 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
     /// A thread that is traced cannot be traced again. Two tests may share a node.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let _suspended: Vec<_> = pids.iter().flatten().map(|pid| crate::tracer::suspend(*pid)).collect();
+    let _suspended: Vec<_> = pids.iter().flatten().map(|pid| crate::os::tracer::suspend(*pid)).collect();
     // The kernel lets only the tracing thread look, and lets all traced threads go when that thread ends.
     let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
     let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
@@ -152,13 +152,13 @@ impl ThreadSample {
 
     /// Copies the stack of this thread.
     pub(super) fn of_this() -> Option<Self> {
-        let (registers, stack) = sys::copy_own_stack()?;
+        let (registers, stack) = os::copy_own_stack()?;
         Some(Self { tid: None, start: registers[1], registers: Registers::at_fault(registers), stack })
     }
 
     /// Copies the stack of another thread of this process.
     pub(super) fn of_own(tid: u32, deadline: Deadline) -> Option<Self> {
-        let (registers, futex, stack) = sys::copy_stack(tid, deadline)?;
+        let (registers, futex, stack) = os::copy_stack(tid, deadline)?;
         let registers = Registers { futex, ..Registers::at_fault(registers) };
         Some(Self { tid: None, start: registers.sp, registers, stack })
     }

@@ -11,7 +11,7 @@ use super::names::Lines;
 use super::sample::Sample;
 use super::thread::Thread;
 use super::{unanswered, unwind};
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 use crate::stacks::view::{NodeStacks, Stack};
 
 pub(super) struct Node {

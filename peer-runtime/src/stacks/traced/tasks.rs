@@ -25,8 +25,8 @@ use super::memory::Memory;
 use super::symbols::Symbols;
 use super::thread::{Call, Thread};
 use super::units::Units;
-use crate::mutex::Mutex;
-use crate::timeouts::Deadline;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::Deadline;
 
 /// The most tasks that are read of one node.
 const TASKS: usize = 50_000;

@@ -1,7 +1,7 @@
 //! A thread as a sample of its process shows it.
 
 use super::actor::{Actor, Wait, WaitKind};
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 
 /// A thread of a node.
 #[derive(Clone, Debug, Default)]

@@ -6,14 +6,19 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::memory::Memory;
 use super::module::Module;
 use super::sockets;
-use crate::mutex::Mutex;
-use crate::timeouts::{Deadline, UNANSWERED};
-use crate::{io_thread, sys, threads};
+use crate::os;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::threads;
+use crate::util::timeouts::Deadline;
+
+/// How long a request of a test is unanswered before the memory of its server is copied.
+const UNANSWERED: Duration = Duration::from_millis(300);
 
 /// The most memory that is copied of one node, in bytes.
 const LIMIT: u64 = 64 << 20;
@@ -80,7 +85,7 @@ impl Drop for Watch {
 impl Copies {
     fn check(&mut self, pids: &[u32]) {
         let silence = |(inode, descriptor): (u64, u64)| {
-            let (sent, since) = sys::tcp_silence(descriptor.try_into().ok()?)?;
+            let (sent, since) = os::tcp_silence(descriptor.try_into().ok()?)?;
             (sent > 0 && since >= UNANSWERED).then_some((inode, sent))
         };
         let silent: BTreeSet<Silence> =

@@ -19,7 +19,7 @@ const PARKED: [&str; 5] = [
     "multi_thread::park::",
     "blocking::pool::Inner",
     "peer_runtime::node::lead",
-    "peer_runtime::link::",
+    "peer_runtime::protocol::link::",
     "peer_runtime::node::halt",
 ];
 

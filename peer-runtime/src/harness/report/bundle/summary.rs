@@ -4,15 +4,15 @@ use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
 use super::timeline::VERSION;
-use crate::bundle::{self, Core, FileEntry, sources};
+use crate::harness::bundle::{self, Core, FileEntry, sources};
 use crate::harness::outcome::{AttemptOutcome, Fault, FirstCause};
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::{Earlier, Rendered};
 use crate::origin::Footprint;
-use crate::sanitize;
 use crate::stacks::{NodeStacks, Stack};
+use crate::util::sanitize;
 
 /// The most excerpts of source code.
 const EXCERPTS: usize = 200;

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use crate::bundle::sources;
+use crate::harness::bundle::sources;
 use crate::harness::outcome::AttemptOutcome;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::Rendered;
 use crate::origin::Footprint;
-use crate::sanitize;
+use crate::util::sanitize;
 
 /// The version of both JSON files of a bundle. New fields and kinds do not change it.
 pub(super) const VERSION: u32 = 1;

@@ -5,8 +5,8 @@ use std::fmt;
 use super::nodes::seconds;
 use crate::harness::declare::{Hook, ShouldPanic, Test};
 use crate::harness::outcome::{Fault, FirstCause, PanicFault, passes};
-use crate::timeouts;
-use crate::truncate;
+use crate::util::timeouts;
+use crate::util::truncate;
 
 /// How many lines the headline adds to the first one.
 const ANNOUNCED: usize = 4;

@@ -7,7 +7,7 @@ use crate::harness::event::{Note, Running, UnitKind};
 use crate::harness::outcome::Blocked;
 use crate::origin::Snapshot;
 use crate::scope::Scope;
-use crate::timeouts;
+use crate::util::timeouts;
 
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {

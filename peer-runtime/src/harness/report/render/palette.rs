@@ -6,7 +6,7 @@ use std::fmt::Display;
 use anstyle::{AnsiColor, Style};
 
 use crate::harness::outcome::Verdict;
-use crate::sanitize;
+use crate::util::sanitize;
 
 /// The colors of nodes, used in turn. No other text has them.
 const NODES: [AnsiColor; 6] = [

@@ -13,7 +13,7 @@ use crate::harness::outcome::{AttemptOutcome, SkippedBy, Verdict};
 use crate::harness::plan::before_in_sequence;
 use crate::harness::runner;
 use crate::scope::Line;
-use crate::timeouts;
+use crate::util::timeouts;
 
 /// A result of a test or a hook.
 pub(crate) struct Rendered<'a> {

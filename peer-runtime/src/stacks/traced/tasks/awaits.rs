@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::types::{Type, Types};
-use crate::stack_frame::{StackFrame, is_users_file};
+use crate::diag::stack_frame::{StackFrame, is_users_file};
 
 /// The states before those of the `await`s: not started, returned, panicked.
 pub(super) const FIRST_AWAIT: usize = 3;

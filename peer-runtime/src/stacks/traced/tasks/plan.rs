@@ -9,7 +9,7 @@ use super::awaits::{self, FIRST_AWAIT};
 use super::entries::Id;
 use super::library::{self, Meaning};
 use super::types::{Type, Types};
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::WaitKind;
 
 /// How deep structs are nested at most.

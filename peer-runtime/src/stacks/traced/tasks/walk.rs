@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::library::{Meaning, Route};
 use super::plan::{Plan, Plans, Step};
-use crate::stack_frame::StackFrame;
+use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::{Actor, Holding, Wait, WaitKind};
 use crate::stacks::traced::memory::Reader;
 

@@ -1,0 +1,10 @@
+//! The values that users pass to both origins and nodes: options, mailboxes and barriers.
+
+pub(crate) mod barrier;
+pub(crate) mod codec;
+pub(crate) mod eventually;
+pub(crate) mod ip;
+pub(crate) mod mailbox;
+pub(crate) mod options;
+pub(crate) mod owner;
+pub(crate) mod unexpected_exit;

@@ -1,0 +1,222 @@
+//! The option `erlang`: a node of Erlang or Elixir.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::diag::error::{Error, ErrorKind};
+use crate::distribution::{Member, Node};
+use crate::util::sanitize;
+
+/// A peer that is a node of Erlang or Elixir. Needs the feature `erlang`, and an installed Erlang from OTP 25 on.
+///
+/// [`Peer::apply`](crate::Peer::apply) calls its functions, and [`Peer::eval`](crate::Peer::eval) runs a text. All other
+/// operations work as with nodes of Rust. In OTP, every peer is such a node.
+///
+/// ```no_run
+/// use peer::erlang::Erlang;
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = peer::start(StartOptions::new().erlang(Erlang::new())).await?;
+/// let sum: u64 = node.apply("lists", "sum", ([1, 2, 3],)).await?;
+/// assert_eq!(sum, 6);
+/// # node.stop().await?; Ok(()) }
+/// ```
+#[derive(Clone, Default, PartialEq, Eq)]
+#[must_use = "options do nothing until a peer starts with them"]
+pub struct Erlang {
+    pub(crate) cluster: Option<Member>,
+    pub(crate) cookie: Option<String>,
+    pub(crate) is_distributed: bool,
+    pub(crate) install: Option<PathBuf>,
+    pub(crate) release: Option<PathBuf>,
+    pub(crate) is_elixir: bool,
+    pub(crate) is_none_nil: bool,
+    pub(crate) code_paths: Vec<PathBuf>,
+    pub(crate) apps: Vec<String>,
+    pub(crate) flags: Vec<OsString>,
+}
+
+impl Erlang {
+    /// A node of the `erl` in `PATH`.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Starts Elixir in the node: the `elixir` in `PATH`. [`Peer::eval`](crate::Peer::eval) then runs Elixir, and
+    /// exceptions look as in Elixir. [`Peer::apply`](crate::Peer::apply) takes modules without their prefix: `"Enum"`.
+    pub fn elixir(mut self) -> Self {
+        self.is_elixir = true;
+        self.app("elixir").app("logger")
+    }
+
+    /// Adds a directory with compiled modules, as `-pa` of `erl` does.
+    pub fn pa(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.code_paths.push(directory.into());
+        self
+    }
+
+    /// Starts an application, and those that it needs, before the node counts as started.
+    pub fn app(mut self, name: impl Into<String>) -> Self {
+        self.apps.push(name.into());
+        self
+    }
+
+    /// Adds flags of `erl`, such as `["+S", "4:4", "-mnesia", "dir", "\"/tmp/db\""]`. They override the flags of a
+    /// release. For a name and a cookie, use [`distributed`](Self::distributed) or [`cluster`](Self::cluster).
+    pub fn flags<I: IntoIterator<Item: Into<OsString>>>(mut self, flags: I) -> Self {
+        self.flags.extend(flags.into_iter().map(Into::into));
+        self
+    }
+
+    /// Uses the `erl` of the Erlang that is installed in `directory`, such as `/opt/otp-27`.
+    pub fn install(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.install = Some(directory.into());
+        self
+    }
+
+    /// Boots the release in `directory`, which `mix release` or `rebar3 release` has built, with its applications and its
+    /// configuration: `sys.config`, `vm.args`, `env.sh` and `config/runtime.exs`. The test sets the name and the cookie.
+    ///
+    /// [`StartOptions::release`](crate::StartOptions::release) is another option: it selects a version of OTP.
+    pub fn release(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.release = Some(directory.into());
+        self
+    }
+
+    /// Makes the node a part of the cluster of `node`. By default, only a peer with
+    /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. Its `HOME` is a directory of the test,
+    /// in which it finds the cookie.
+    ///
+    /// Its name there is the name of the peer with the host of `node`, such as `store@localhost`. The option `host`
+    /// sets another host. The start connects the two nodes.
+    ///
+    /// ```no_run
+    /// use peer::erlang::{self, Atom, Erlang};
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let cluster = erlang::node().start().await?;
+    /// let options = StartOptions::new().name("store").erlang(Erlang::new().cluster(&cluster));
+    /// let store = peer::start(options).await?;
+    /// assert!(cluster.ping("store@localhost").await);
+    /// assert_eq!(store.apply::<Atom, _>("erlang", "node", ()).await?, "store@localhost");
+    /// # store.stop().await?; Ok(()) }
+    /// ```
+    pub fn cluster(mut self, node: &Node) -> Self {
+        self.cluster = Some(node.member());
+        self
+    }
+
+    /// Makes the node distributed, with this cookie. It can connect to the other peers of this process that have the same
+    /// one. The cookie appears on no command line and in no report. Default: that of its cluster, which is random.
+    ///
+    /// Any user of this machine who guesses the cookie can run commands in the node. Prefer
+    /// [`distributed`](Self::distributed).
+    ///
+    /// The start fails with `is_bad_option` together with [`cluster`](Self::cluster), which has a cookie of its own.
+    ///
+    /// ```
+    /// let cookie = std::fs::read_to_string("/proc/sys/kernel/random/uuid")?;
+    /// let erlang = peer::erlang::Erlang::new().cookie(cookie.trim());
+    /// assert_eq!(erlang.to_string(), "Erlang.cookie(..)");
+    /// # Ok::<(), std::io::Error>(())
+    /// ```
+    pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
+        self.cookie = Some(cookie.into());
+        self
+    }
+
+    /// Makes the node distributed under the options `name`, `host` and `longnames`, as every named peer is in OTP.
+    ///
+    /// On this machine, it shares a random cookie with the other such peers of this process. Behind an `exec` such as `ssh`
+    /// or `docker`, it uses the cookie, the EPMD and the network interfaces that `erl` uses there.
+    ///
+    /// ```
+    /// use peer::erlang::Erlang;
+    /// // Starts `store@localhost`.
+    /// let options = peer::StartOptions::new().name("store").erlang(Erlang::new().distributed());
+    /// ```
+    pub fn distributed(mut self) -> Self {
+        self.is_distributed = true;
+        self
+    }
+
+    /// Sends `None` as `nil` instead of `undefined`, in the arguments of calls and in messages.
+    ///
+    /// ```
+    /// let elixir = peer::erlang::Erlang::new().elixir().none_as_nil();
+    /// ```
+    pub fn none_as_nil(mut self) -> Self {
+        self.is_none_nil = true;
+        self
+    }
+
+    /// Uses the first installation in `PATH` that has this release of OTP.
+    pub(super) fn select(&mut self, release: &str) -> Result<(), Error> {
+        let refuse = |fault| Err(Error::option("release", format!("{release:?}"), fault));
+        if release.parse::<u8>().is_err() {
+            return refuse("write a major release of OTP, such as \"27\"");
+        }
+        let has_release = |root: &PathBuf| root.join("releases").join(release).is_dir();
+        match &self.install {
+            Some(root) if has_release(root) => return Ok(()),
+            Some(_) => return refuse("`Erlang::install` selects a release, too: remove one of them"),
+            None => {}
+        }
+        let found = installations().into_iter().find(has_release);
+        self.install = Some(found.ok_or_else(|| {
+            let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
+            Error::new(ErrorKind::NotAvailable, "starting a peer", what)
+                .hint("add its directory `bin` to the end of PATH")
+        })?);
+        Ok(())
+    }
+}
+
+/// The root of each Erlang whose `bin/erl` is in `PATH`, and of each one behind the shims of asdf or mise in `PATH`.
+fn installations() -> Vec<PathBuf> {
+    let mut roots = Vec::new();
+    for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
+        if directory.ends_with("shims") {
+            let installed =
+                std::fs::read_dir(directory.with_file_name("installs/erlang")).into_iter().flatten().flatten();
+            let sorted: BTreeSet<_> = installed.map(|entry| entry.path()).collect();
+            roots.extend(sorted.into_iter().rev());
+        } else if let Ok(erl) = directory.join("erl").canonicalize() {
+            roots.extend(erl.ancestors().nth(2).map(Path::to_owned));
+        }
+    }
+    roots
+}
+
+// Leaves the cookie out.
+impl fmt::Debug for Erlang {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
+impl fmt::Display for Erlang {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { cluster, cookie, is_distributed, install, release, is_elixir, is_none_nil, code_paths, apps, flags } =
+            self;
+        f.write_str(if *is_elixir { "Erlang.elixir()" } else { "Erlang" })?;
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| format!("{path:?}"));
+        let list = |items: String, is_empty: bool| (!is_empty).then_some(items);
+        let set = [
+            ("cluster", cluster.as_ref().map(|member| member.name().to_owned())),
+            ("cookie", cookie.as_ref().map(|_| "..".to_owned())),
+            ("distributed", is_distributed.then(String::new)),
+            ("none_as_nil", is_none_nil.then(String::new)),
+            ("install", path(install)),
+            ("release", path(release)),
+            ("pa", list(format!("{code_paths:?}"), code_paths.is_empty())),
+            ("app", list(format!("{apps:?}"), apps.is_empty())),
+            ("flags", list(sanitize::without_cookies(&format!("{flags:?}")), flags.is_empty())),
+        ];
+        set.into_iter()
+            .filter_map(|(name, value)| Some((name, value?)))
+            .try_for_each(|(name, value)| write!(f, ".{name}({value})"))
+    }
+}

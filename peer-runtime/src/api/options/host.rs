@@ -1,0 +1,242 @@
+//! The hosts on which peers run.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::path::Path;
+use std::str::FromStr;
+use std::time::Duration;
+
+use super::Exec;
+use crate::util::setting;
+
+/// The variable with the default of [`Host::timeout`].
+const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
+
+/// Where a peer runs, if not on this machine: behind `ssh`, in a container, in a job of a batch system. Needs the feature
+/// `hosts`.
+///
+/// The host needs no installation. The origin copies its own executable there, and starts the peer as on this machine:
+/// `args`, `env`, `own_dir`, `pause`, `kill`, `restart` and reports about leaked processes work as they do here. When the
+/// test ends, or the origin or the connection is lost, everything below the peer ends, too.
+///
+/// Each constructor builds a command line for a program that must be installed here: `ssh`, `docker`, `podman`, `srun`,
+/// `kubectl`. So its configuration, its agents and its contexts apply.
+///
+/// In OTP, `exec` and `post_process_args` do a part of this.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// #[remote]
+/// fn host() -> Option<String> { std::fs::read_to_string("/etc/hostname").ok() }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(StartOptions::new().on(Host::ssh("admin@db1.test"))).await?;
+/// println!("{:?}", peer.call(host, ()).await?);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[must_use = "a host has no effect until it is the option `on` of a peer"]
+pub struct Host {
+    pub(crate) launcher: Launcher,
+    /// The arguments of the user for the launcher.
+    pub(crate) args: Vec<OsString>,
+    timeout: Option<Duration>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Launcher {
+    /// None: this machine.
+    Here,
+    /// The next one of `PEER_PLACEMENT`.
+    Placed,
+    Ssh(OsString),
+    /// `docker` or `podman`, and the image.
+    Container(&'static str, OsString),
+    Srun,
+    /// The pod.
+    Kubectl(OsString),
+    /// The file with the manifest of a pod.
+    PodTemplate(OsString),
+    Command(Exec),
+}
+
+impl Host {
+    fn new(launcher: Launcher) -> Self {
+        Self { launcher, args: Vec::new(), timeout: None }
+    }
+
+    /// This machine, also for a peer that `PEER_PLACEMENT` would place elsewhere.
+    pub fn here() -> Self {
+        Self::new(Launcher::Here)
+    }
+
+    /// The next host of `PEER_PLACEMENT`, or this machine without that variable. Peers with `exec` or `program` move only
+    /// with this.
+    pub fn placed() -> Self {
+        Self::new(Launcher::Placed)
+    }
+
+    /// A host that `ssh` reaches without a prompt: `"db1"`, `"admin@db1.test"`, or a `Host` of `~/.ssh/config`.
+    ///
+    /// All peers of this process on the same host share one connection.
+    pub fn ssh(destination: impl Into<OsString>) -> Self {
+        Self::new(Launcher::Ssh(destination.into()))
+    }
+
+    /// A new Docker container of `image` for each peer. It lives until the test ends, so it is still there after a
+    /// restart of the peer.
+    pub fn docker(image: impl Into<OsString>) -> Self {
+        Self::new(Launcher::Container("docker", image.into()))
+    }
+
+    /// A new Podman container of `image` for each peer, as with [`docker`](Self::docker).
+    pub fn podman(image: impl Into<OsString>) -> Self {
+        Self::new(Launcher::Container("podman", image.into()))
+    }
+
+    /// A new job step of Slurm for each peer, with these arguments of `srun`, such as `["--partition=test"]`.
+    pub fn srun<I: IntoIterator<Item: Into<OsString>>>(args: I) -> Self {
+        Self::new(Launcher::Srun).args(args)
+    }
+
+    /// A pod of Kubernetes. `pod` is the name of a running pod, which its peers share, or a *template*: the path of a
+    /// manifest that ends with `.yaml`, `.yml` or `.json`. From a template, each peer gets a new pod until its test ends.
+    ///
+    /// Only the extension decides: `Host::kubectl("manifests/db")` names a pod, even if that file exists.
+    ///
+    /// The image needs `sh` and the usual commands, such as `head`. BusyBox is enough.
+    pub fn kubectl(pod: impl Into<OsString>) -> Self {
+        let pod = pod.into();
+        let is_template = matches!(Path::new(&pod).extension().and_then(OsStr::to_str), Some("yaml" | "yml" | "json"));
+        Self::new(if is_template { Launcher::PodTemplate(pod) } else { Launcher::Kubectl(pod) })
+    }
+
+    /// Any other program that runs a command elsewhere, with leading arguments: `("lxc", ["exec", "db1", "--"])`. It
+    /// must pass standard input and output unchanged.
+    pub fn command(command: impl Into<Exec>) -> Self {
+        Self::new(Launcher::Command(command.into()))
+    }
+
+    /// Adds arguments for the launcher, such as `["-p", "2222"]` for `ssh`, or `["--network", "lab"]` for `docker`.
+    pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
+        self.args.extend(args.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets how long a start waits for the host: for a login, an image, or a place in a queue. The default is the variable
+    /// `PEER_HOST_TIMEOUT`, or 50 s. The `timetrap` of the test must be longer.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// let queued = Host::srun(["--partition=gpu"]).timeout(Duration::from_secs(30 * 60));
+    /// ```
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
+        setting::variable(TIMEOUT, setting::duration)
+    }
+
+    /// The time-out that the user has set. A start has refused an invalid variable before.
+    pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
+        self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
+    }
+
+    /// This host, with the arguments and the time-out of `Host::placed()`.
+    pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
+        Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
+    }
+
+    /// The program that connects to the host.
+    pub(crate) fn program(&self) -> &OsStr {
+        match &self.launcher {
+            Launcher::Here | Launcher::Placed => OsStr::new(""),
+            Launcher::Ssh(_) => OsStr::new("ssh"),
+            Launcher::Container(engine, _) => OsStr::new(engine),
+            Launcher::Srun => OsStr::new("srun"),
+            Launcher::Kubectl(_) | Launcher::PodTemplate(_) => OsStr::new("kubectl"),
+            Launcher::Command(command) => command.program.as_os_str(),
+        }
+    }
+
+    pub(crate) fn is_container(&self) -> bool {
+        matches!(self.launcher, Launcher::Container(..))
+    }
+
+    /// Whether each peer has a host of its own.
+    pub(crate) fn is_per_peer(&self) -> bool {
+        matches!(self.launcher, Launcher::Container(..) | Launcher::Srun | Launcher::PodTemplate(_))
+    }
+}
+
+/// The hosts of a list such as `ssh:db1,db2`. A name without a kind has that of the one before it.
+pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
+    let mut kind = "";
+    let mut hosts = Vec::new();
+    for item in list.split(',').map(str::trim) {
+        let (of, name) = match item.split_once(':') {
+            Some((of, name)) if is_kind(of) => (of, name),
+            None if is_kind(item) => (item, ""),
+            _ => (kind, item),
+        };
+        hosts.push(format!("{of}:{name}").parse()?);
+        kind = of;
+    }
+    Ok(hosts)
+}
+
+fn is_kind(word: &str) -> bool {
+    ["here", "ssh", "docker", "podman", "srun", "kubectl"].iter().any(|kind| kind.eq_ignore_ascii_case(word.trim()))
+}
+
+/// The error of a text that names no [`Host`].
+///
+/// ```
+/// let error: peer::InvalidHost = "db1".parse::<peer::Host>().unwrap_err();
+/// assert!(error.to_string().contains("`ssh:NAME`"));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "`{0}` is not a valid host: write `ssh:NAME`, `docker:IMAGE`, `podman:IMAGE`, `srun`, `kubectl:POD`, or `here` for this machine"
+)]
+pub struct InvalidHost(String);
+
+/// Reads what `Display` shows, without arguments: `ssh:admin@db1`, `docker:debian:stable-slim`, `srun`, `here`.
+///
+/// ```
+/// assert_eq!("ssh:db1".parse(), Ok(peer::Host::ssh("db1")));
+/// assert_eq!("SSH:Db1".parse(), Ok(peer::Host::ssh("Db1")));
+/// ```
+impl FromStr for Host {
+    type Err = InvalidHost;
+
+    fn from_str(text: &str) -> Result<Self, InvalidHost> {
+        let (kind, name) = text.split_once(':').unwrap_or((text, ""));
+        match (&*kind.trim().to_ascii_lowercase(), name.trim()) {
+            ("here", "") => Ok(Self::here()),
+            ("srun", "") => Ok(Self::new(Launcher::Srun)),
+            ("ssh", name) if !name.is_empty() => Ok(Self::ssh(name)),
+            ("docker", image) if !image.is_empty() => Ok(Self::docker(image)),
+            ("podman", image) if !image.is_empty() => Ok(Self::podman(image)),
+            ("kubectl", pod) if !pod.is_empty() => Ok(Self::kubectl(pod)),
+            _ => Err(InvalidHost(text.trim_matches(':').to_owned())),
+        }
+    }
+}
+
+/// Shows the host as `PEER_PLACEMENT` names it: `ssh:db1`.
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = |f: &mut fmt::Formatter<'_>, kind: &str, name: &OsStr| write!(f, "{kind}:{}", name.display());
+        match &self.launcher {
+            Launcher::Here => f.write_str("here"),
+            Launcher::Placed => f.write_str("placed"),
+            Launcher::Ssh(destination) => named(f, "ssh", destination),
+            Launcher::Container(engine, image) => named(f, engine, image),
+            Launcher::Srun => f.write_str("srun"),
+            Launcher::Kubectl(pod) | Launcher::PodTemplate(pod) => named(f, "kubectl", pod),
+            Launcher::Command(command) => command.fmt(f),
+        }
+    }
+}

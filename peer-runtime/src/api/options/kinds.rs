@@ -1,0 +1,303 @@
+//! The types of single options.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::util::timeouts::display;
+
+/// The control connection between origin and peer. When it closes, the peer ends.
+///
+/// Mirrors OTP's `connection()`. Departure: a bare port listens on loopback only.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// for connection in [Connection::StandardIo, Connection::Tcp(0)] {
+///     let peer = peer::start(StartOptions::new().connection(connection)).await?;
+///     peer.stop().await?;
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Connection {
+    /// The node's standard input and output. The node can still print: the origin relays its output.
+    #[default]
+    StandardIo,
+    /// TCP: the origin listens on this port of 127.0.0.1, or on a free one for 0.
+    Tcp(u16),
+    /// TCP: the origin listens on this address and port, or on a free port for 0.
+    TcpAt(IpAddr, u16),
+    /// Erlang distribution. The node joins the cluster of a hidden node of this process, where nodes of Erlang and Rust
+    /// can call each other. It works on this machine only.
+    #[cfg(feature = "erlang")]
+    Distribution,
+}
+
+/// What happens when a peer goes down by itself, and so closes the control connection.
+///
+/// Mirrors OTP's `peer_down`. It also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does not fail
+/// the test.
+///
+/// ```
+/// use peer::prelude::*;
+/// let options = StartOptions::new().peer_down(PeerDown::Continue);
+/// assert!(options.to_string().contains("peer_down: Continue"));
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PeerDown {
+    /// The control process ends, too. The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`.
+    #[default]
+    Stop,
+    /// The control process continues. The peer is down, and [`Peer::stop`](crate::Peer::stop) still succeeds.
+    Continue,
+    /// A linked peer fails its test at once, with a report. A program ends with it.
+    Crash,
+}
+
+/// What happens if a test passes, but a linked peer crashed and the test did not notice.
+///
+/// ```
+/// let options = peer::StartOptions::new().crashes(peer::Crashes::Report);
+/// assert_eq!(options.to_string(), "{ crashes: Report }");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crashes {
+    /// The crash fails the test.
+    Fail,
+    /// The crash is reported, and the test passes.
+    Report,
+    /// The crash is ignored.
+    Ignore,
+}
+
+/// How [`Peer::stop`](crate::Peer::stop) stops a peer.
+///
+/// Mirrors OTP's `shutdown`. Time-outs are at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A process that still runs
+/// afterwards is killed, with everything below it.
+///
+/// A [`program`](crate::StartOptions::program) gets SIGTERM where a node gets a message. `Close` closes its standard
+/// input.
+///
+/// ```
+/// use peer::prelude::*;
+/// use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let options = StartOptions::new().shutdown(Shutdown::Graceful(Duration::from_secs(2)));
+/// let peer = peer::start(options).await?;
+/// peer.stop().await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Shutdown {
+    /// Closes the control connection and returns at once.
+    Close,
+    /// [`HaltWithin`](Self::HaltWithin) 5 s.
+    #[default]
+    Halt,
+    /// Ends the node at once, without its stop hooks.
+    HaltWithin(Duration),
+    /// Runs the stop hooks of the node, then ends it. A node with a `main` ([`exec`](crate::StartOptions::exec)) and
+    /// without hooks gets SIGTERM, as in production; see [`node::on_stop`](crate::node::on_stop).
+    ///
+    /// If [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart) of a linked peer takes longer, or the peer
+    /// ends with a status other than 0, the test fails as after a crash, unless it calls
+    /// [`exit_status`](crate::Peer::exit_status) after `stop`.
+    Graceful(Duration),
+    /// Sends this signal to the process.
+    Signal(Signal, Duration),
+}
+
+impl fmt::Display for Shutdown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Close => f.write_str("Close"),
+            Self::Halt => f.write_str("Halt"),
+            Self::HaltWithin(within) => write!(f, "HaltWithin({})", display(*within)),
+            Self::Graceful(within) => write!(f, "Graceful({})", display(*within)),
+            Self::Signal(signal, within) => write!(f, "Signal({signal:?}, {})", display(*within)),
+        }
+    }
+}
+
+/// A signal that [`Peer::signal`](crate::Peer::signal) or [`Shutdown::Signal`] sends to the process of a peer.
+///
+/// For SIGSTOP and SIGCONT, use [`Peer::pause`](crate::Peer::pause) and [`Peer::resume`](crate::Peer::resume). They
+/// also act on everything below the process.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let script = "trap 'echo bye; exit 3' INT; echo up; while :; do :; done";
+/// let options = StartOptions::new().program(("sh", ["-c", script])).ready(Ready::Line("up"));
+/// let peer = peer::start(options.shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(5)))).await?;
+/// peer.stop().await?;
+/// assert_eq!(peer.output(), ["up", "bye"]);
+/// assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(3));
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Signal {
+    /// SIGHUP: the terminal was closed. Many daemons reload their configuration.
+    Hup,
+    /// SIGINT: Ctrl-C.
+    Int,
+    /// SIGQUIT: Ctrl and the backslash.
+    Quit,
+    /// SIGKILL: ends the process, whatever it is doing. [`Peer::kill`](crate::Peer::kill) also waits for the end.
+    Kill,
+    /// SIGUSR1.
+    Usr1,
+    /// SIGUSR2.
+    Usr2,
+    /// SIGTERM: asks the process to end, as service managers do.
+    Term,
+}
+
+impl Signal {
+    pub(crate) fn native(self) -> rustix::process::Signal {
+        use rustix::process::Signal as Native;
+        match self {
+            Self::Hup => Native::HUP,
+            Self::Int => Native::INT,
+            Self::Quit => Native::QUIT,
+            Self::Kill => Native::KILL,
+            Self::Usr1 => Native::USR1,
+            Self::Usr2 => Native::USR2,
+            Self::Term => Native::TERM,
+        }
+    }
+}
+
+/// Shows the name: `SIGTERM`.
+impl fmt::Display for Signal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SIG{}", format!("{self:?}").to_uppercase())
+    }
+}
+
+/// The source of a peer's standard input.
+///
+/// ```
+/// use peer::prelude::*;
+/// use std::io::BufRead;
+/// #[remote]
+/// fn line() -> Option<String> { std::io::stdin().lock().lines().next()?.ok() }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(StartOptions::new().input(peer::Input::Fed)).await?;
+/// peer.input("yes\n")?;
+/// assert_eq!(peer.call(line, ()).await?.as_deref(), Some("yes"));
+/// peer.end_input()?;
+/// assert_eq!(peer.call(line, ()).await?, None);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+///
+/// The same works for a [`program`](crate::StartOptions::program):
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let cat = peer::start(StartOptions::new().program("cat").input(Input::Fed)).await?;
+/// cat.input("yes\n")?;
+/// cat.end_input()?;
+/// assert_eq!(cat.gone().await, Reason::Exited(0));
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Input {
+    /// It is empty: a reader finds the end of the file.
+    #[default]
+    Empty,
+    /// The test writes it with [`Peer::input`](crate::Peer::input). A reader waits for that.
+    Fed,
+}
+
+/// A program to execute, with leading arguments. Mirrors OTP's `exec()`.
+///
+/// ```
+/// let exec = peer::Exec::from(("ssh", ["host", "/opt/mydb"]));
+/// assert_eq!(exec.to_string(), r#"("ssh", ["host", "/opt/mydb"])"#);
+/// assert_eq!(peer::Exec::from("mydb").to_string(), r#""mydb""#);
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Exec {
+    pub(crate) program: PathBuf,
+    pub(crate) args: Vec<OsString>,
+}
+
+/// Programs that start others on another machine or in a container.
+const LAUNCHERS: [&str; 5] = ["ssh", "docker", "podman", "kubectl", "srun"];
+
+impl Exec {
+    /// The program, if it is one of [`LAUNCHERS`]. Other prefixes (`env`, `nice`, `strace`, `sh`) start the node on
+    /// this machine.
+    pub(crate) fn launcher(&self) -> Option<&'static str> {
+        let name = self.program.file_name()?;
+        LAUNCHERS.into_iter().find(|launcher| name == *launcher)
+    }
+}
+
+impl fmt::Display for Exec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.args.is_empty() {
+            write!(f, "{:?}", self.program)
+        } else {
+            write!(f, "({:?}, {:?})", self.program, self.args)
+        }
+    }
+}
+
+macro_rules! exec_from {
+    ($($path:ty),*) => { $(
+        impl From<$path> for Exec {
+            fn from(program: $path) -> Self {
+                Self { program: program.into(), args: Vec::new() }
+            }
+        }
+    )* };
+}
+exec_from!(&str, String, &String, &Path, PathBuf, &PathBuf, &OsStr, OsString);
+
+impl<P: Into<PathBuf>, I: IntoIterator<Item: Into<OsString>>> From<(P, I)> for Exec {
+    fn from((program, args): (P, I)) -> Self {
+        Self { program: program.into(), args: args.into_iter().map(Into::into).collect() }
+    }
+}
+
+/// The value of an environment variable of a peer, or its removal.
+///
+/// ```
+/// use peer::{EnvValue, StartOptions};
+/// StartOptions::new().env([("RUST_LOG", EnvValue::from("debug")), ("LANG", EnvValue::Remove)]);
+/// StartOptions::new().env([("RUST_LOG", Some("debug")), ("LANG", None)]);
+/// StartOptions::new().env([("RUST_LOG", "debug")]);
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EnvValue {
+    /// Sets the variable to this value.
+    Set(OsString),
+    /// Removes the variable, so that the peer does not inherit it.
+    Remove,
+}
+
+impl<T: Into<EnvValue>> From<Option<T>> for EnvValue {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Remove, Into::into)
+    }
+}
+
+macro_rules! env_from {
+    ($($value:ty),*) => { $(
+        impl From<$value> for EnvValue {
+            fn from(value: $value) -> Self {
+                Self::Set(OsString::from(value))
+            }
+        }
+    )* };
+}
+env_from!(&str, String, &String, &OsStr, OsString, &Path, PathBuf);

@@ -1,0 +1,300 @@
+//! The check of all options, before anything is spawned.
+
+use std::ffi::OsStr;
+use std::fmt::Display;
+use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
+
+use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOptions};
+use crate::diag::error::Error;
+use crate::util::name;
+use crate::util::setting;
+use crate::util::timeouts::display;
+
+/// The shortest time-out that a shutdown policy takes, as in OTP.
+const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
+
+/// The range of `frame_limit`. The protocol needs the minimum, and a length has four bytes.
+const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
+
+const NUL: &str = "it contains a NUL byte";
+
+fn refuse(option: &str, value: impl Display, fault: impl Display) -> Result<(), Error> {
+    Err(Error::option(option, value, fault))
+}
+
+impl StartOptions {
+    pub(crate) fn verify(&self) -> Result<(), Error> {
+        // A program without our harness has not checked them.
+        if let Some(problem) = setting::invalid_switches().next() {
+            return Err(Error::bad_option(problem));
+        }
+        if let Some((name, fault)) = self.name.as_ref().and_then(|name| Some((name, name::fault(name)?))) {
+            return refuse("name", format!("{name:?}"), fault);
+        }
+        self.verify_host()?;
+        if let Some((exec, fault)) = self.exec.as_ref().and_then(|exec| Some((exec, exec.fault()?))) {
+            return refuse("exec", exec, fault);
+        }
+        if self.exec.is_none()
+            && !self.is_erlang()
+            && let Some(release) = &self.release
+        {
+            return refuse(
+                "release",
+                format!("{release:?}"),
+                "set `exec`, too: the name of the program; for a release of OTP, set `erlang`",
+            );
+        }
+        #[cfg(feature = "erlang")]
+        self.verify_erlang()?;
+        self.verify_launcher()?;
+        self.verify_program()?;
+        self.verify_ready()?;
+        self.verify_directory()?;
+        if !self.files.is_empty() && !self.own_dir {
+            return refuse("files", format!("{:?}", self.files), "they need a directory: set `own_dir: true`");
+        }
+        if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
+            return refuse("args", format!("{arg:?}"), NUL);
+        }
+        for (key, value) in &self.env {
+            if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
+                let fault = "the name of a variable must not be empty, and cannot contain `=` or a NUL byte";
+                return refuse("env", format!("{key:?}"), fault);
+            }
+            if matches!(value, EnvValue::Set(value) if has_nul(value)) {
+                return refuse("env", format!("{key:?}"), "its value contains a NUL byte");
+            }
+        }
+        if let Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) = self.shutdown
+            && within < SHORTEST_SHUTDOWN
+        {
+            let fault = format!("it must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
+            return refuse("shutdown", self.shutdown, fault);
+        }
+        if let Some(host) = &self.on {
+            if self.detached == Some(false) {
+                return refuse("detached", false, "a node on another host cannot use this terminal");
+            }
+            if let Some(ready) = self.ready.as_ref().filter(|ready| ready.0.is_local()) {
+                let fault = format!("it checks this machine, not host `{host}`");
+                return Err(Error::option("ready", ready, fault)
+                    .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
+            }
+        }
+        if self.detached == Some(false) && self.connection == Connection::StandardIo {
+            let fault = "the control connection uses standard I/O; set `connection: Connection::Tcp(0)` to keep the \
+                terminal";
+            return refuse("detached", false, fault);
+        }
+        if self.detached == Some(false) && self.input == Input::Fed {
+            let fault = "a node that keeps the terminal reads from it; remove `detached: false` to feed the node";
+            return refuse("input", "Fed", fault);
+        }
+        match self.frame_limit {
+            Some(limit) if !FRAME_LIMITS.contains(&limit) => {
+                let fault = format!("it must be between {} and {} bytes", FRAME_LIMITS.start(), FRAME_LIMITS.end());
+                refuse("frame_limit", limit, fault)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Makes paths absolute, so that a restart finds them after the origin has changed its directory.
+    pub(crate) fn settled(mut self) -> Result<Self, Error> {
+        if self.on.is_some() {
+            // The connection to the host carries everything.
+            self.connection = Connection::StandardIo;
+            return Ok(self);
+        }
+        #[cfg(feature = "erlang")]
+        if let (Some(erlang), Some(release)) = (&mut self.erlang, &self.release) {
+            erlang.select(release)?;
+        }
+        if let Some(dir) = &self.current_dir {
+            let absolute = std::path::absolute(dir);
+            self.current_dir = Some(absolute.map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?);
+        }
+        Ok(self)
+    }
+
+    /// Rejects options that have no effect if a launcher such as `ssh` starts the node.
+    fn verify_launcher(&self) -> Result<(), Error> {
+        let Some(launcher) = self.exec.as_ref().and_then(Exec::launcher) else {
+            return Ok(());
+        };
+        let given = [
+            ("env", !self.env.is_empty()),
+            ("current_dir", self.current_dir.is_some()),
+            ("own_dir", self.own_dir),
+            ("shutdown", matches!(self.shutdown, Shutdown::Signal(..))),
+        ];
+        let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+        let hint = match option {
+            "shutdown" => "use `Shutdown::Graceful`",
+            "env" => "set it in the arguments of `exec`, as in `env NAME=value mydb`",
+            "current_dir" => "set it in the arguments of `exec`, as in `env --chdir=DIR mydb`",
+            _ => "remove it",
+        };
+        Err(Error::bad_option(format!("option `{option}` has no effect if `{launcher}` starts the node")).hint(hint))
+    }
+
+    #[cfg(feature = "erlang")]
+    fn verify_erlang(&self) -> Result<(), Error> {
+        let Some(erlang) = &self.erlang else {
+            return match self.connection {
+                Connection::Distribution
+                    if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() =>
+                {
+                    refuse("connection", "Distribution", "it reaches only nodes on this machine")
+                }
+                Connection::Distribution if self.host.is_some() => {
+                    refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`")
+                }
+                _ => Ok(()),
+            };
+        };
+        let others = [
+            ("release", self.exec.is_some() && self.release.is_some(), "`exec` selects the installation"),
+            ("program", self.program.is_some(), "remove one of them"),
+            ("on", self.on.is_some(), "write `exec: (\"ssh\", [host, \"erl\"])`"),
+            ("detached", self.detached == Some(false), "the origin always reads its output"),
+        ];
+        if let Some((option, _, fault)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
+            return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {fault}"));
+        }
+        Ok(())
+    }
+
+    fn verify_directory(&self) -> Result<(), Error> {
+        let Some(dir) = &self.current_dir else { return Ok(()) };
+        let value = format!("{dir:?}");
+        if self.own_dir {
+            return refuse("current_dir", value, "`own_dir` sets the directory, too: remove one of them");
+        }
+        if has_nul(dir.as_os_str()) {
+            return refuse("current_dir", value, NUL);
+        }
+        if self.on.is_some() {
+            return Ok(()); // The host finds out.
+        }
+        match std::fs::metadata(dir) {
+            Ok(found) if found.is_dir() => Ok(()),
+            Ok(_) => refuse("current_dir", value, "it is not a directory"),
+            Err(error) => Err(Error::option("current_dir", value, error).hint("create it first")),
+        }
+    }
+
+    /// Rejects options of nodes if there is a `program`, and options of programs if there is none.
+    fn verify_program(&self) -> Result<(), Error> {
+        let Some(program) = &self.program else {
+            if self.separate_stderr {
+                return refuse("separate_stderr", true, "only a `program` has separate outputs");
+            }
+            return Ok(());
+        };
+        if let Some(fault) = program.fault() {
+            return refuse("program", program, fault);
+        }
+        let of_nodes = [
+            (
+                "exec",
+                self.exec.as_ref().map(Exec::to_string),
+                "`exec` starts a node, and `program` starts anything \
+                else",
+            ),
+            (
+                "connection",
+                (self.connection != Connection::StandardIo).then(|| format!("{:?}", self.connection)),
+                "a `program` has no control connection",
+            ),
+            (
+                "detached",
+                self.detached.filter(|detached| !detached).map(|detached| detached.to_string()),
+                "the origin always reads the output of a `program`",
+            ),
+            ("frame_limit", self.frame_limit.map(|limit| limit.to_string()), "a `program` exchanges no messages"),
+        ];
+        for (option, value, fault) in of_nodes {
+            if let Some(value) = value {
+                return refuse(option, value, format!("{fault}: remove it, or `program`"));
+            }
+        }
+        Ok(())
+    }
+
+    fn verify_ready(&self) -> Result<(), Error> {
+        let Some(ready) = &self.ready else { return Ok(()) };
+        let fault = match ready.0 {
+            _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => {
+                Some("only a `program` or the server of `exec` needs it: this node reports when it has started")
+            }
+            ReadyCondition::Line(_) if !self.relays_console() => {
+                Some("with `detached: false`, the origin gets no output")
+            }
+            _ => ready.0.fault(),
+        };
+        fault.map_or(Ok(()), |fault| refuse("ready", ready, fault))
+    }
+
+    fn verify_host(&self) -> Result<(), Error> {
+        let Some(host) = &self.host else {
+            if self.longnames == Some(true)
+                && self.exec.is_none()
+                && !self.is_erlang()
+                && !name::full_host().contains('.')
+            {
+                let fault = format!("this machine's name `{}` has no domain; set `host`", name::full_host());
+                return refuse("longnames", true, fault);
+            }
+            return Ok(());
+        };
+        let fault = match (self.longnames, host.contains('.')) {
+            _ if host.contains('@') => Some("it contains `@`; set the part before it with the option `name`"),
+            _ if name::fault(host).is_some() => name::fault(host),
+            (Some(true), false) => Some("a long name needs a domain, such as \"db1.test\""),
+            (Some(false), true) => Some("a short name has no domain: remove `longnames: false`"),
+            _ => None,
+        };
+        fault.map_or(Ok(()), |fault| refuse("host", format!("{host:?}"), fault))
+    }
+}
+
+impl Exec {
+    /// Why it cannot be executed, if that is certain.
+    fn fault(&self) -> Option<&'static str> {
+        if self.program.as_os_str().is_empty() {
+            return Some("the program is empty");
+        }
+        (has_nul(self.program.as_os_str()) || self.args.iter().any(|arg| has_nul(arg))).then_some(NUL)
+    }
+}
+
+impl ReadyCondition {
+    /// Whether the origin can check it only for a program on the same machine.
+    fn is_local(&self) -> bool {
+        match self {
+            // 127.0.0.1 stands for the address of the peer.
+            Self::Tcp(at) => at.ip().is_loopback() && at.ip() != std::net::Ipv4Addr::LOCALHOST,
+            Self::File(_) => true,
+            Self::Spawned | Self::Line(_) | Self::Probe(_) => false,
+        }
+    }
+
+    /// Why it is never ready, if that is certain.
+    fn fault(&self) -> Option<&'static str> {
+        match self {
+            Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
+            Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
+            Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
+            Self::File(path) if path.as_os_str().is_empty() => Some("the path is empty"),
+            Self::Probe(command) => command.fault(),
+            _ => None,
+        }
+    }
+}
+
+fn has_nul(text: &OsStr) -> bool {
+    text.as_bytes().contains(&0)
+}

@@ -1,0 +1,41 @@
+//! The events that a control process, or a node, reports to its owner.
+//!
+//! The modules `origin` and `node` do not know scopes. They know only these traits.
+
+use std::sync::Arc;
+
+use crate::api::barrier::BarrierGate;
+use crate::api::mailbox::Message;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::leak::Leak;
+use crate::diag::reason::Reason;
+
+/// Receives the events of peers or, in a node, of the node itself.
+pub(crate) trait PeerEvents: Send + Sync {
+    fn event(&self, name: &str, event: PeerEvent<'_>);
+}
+
+pub(crate) enum PeerEvent<'a> {
+    /// It printed these bytes.
+    Console(&'a [u8]),
+    /// It prints nothing more.
+    ConsoleEnd,
+    /// A line for its console.
+    Note(&'a str),
+    /// It sent a message; in a node, the origin sent one to it.
+    Message(Message),
+    /// It leaked a process. Its console already says so.
+    Leaked(Leak),
+    /// It is linked, and ended unexpectedly.
+    Exited(Arc<UnexpectedExit>),
+    /// A caller received a panic from this location.
+    PanicReceived(&'a str),
+    /// It is linked with `PeerDown::Crash`, and ended unexpectedly. The text is a report about it.
+    Crashed(String),
+    /// It is down: its full name, the reason and its last output.
+    Down { node: &'a str, reason: &'a Reason, output: &'a str },
+}
+
+pub(crate) trait Owner: PeerEvents + BarrierGate {}
+
+impl<T: PeerEvents + BarrierGate> Owner for T {}

@@ -1,0 +1,9 @@
+//! Diagnostics: errors, panics, exit reasons and stack frames.
+
+pub(crate) mod error;
+pub(crate) mod failure;
+pub(crate) mod leak;
+pub(crate) mod panic;
+pub(crate) mod reason;
+pub(crate) mod stack_frame;
+pub(crate) mod state;

@@ -1,0 +1,354 @@
+//! The error of all operations. Its text is for people, and its methods are for programs.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::diag::panic::RemotePanic;
+use crate::diag::reason::Reason;
+use crate::util::sanitize;
+use crate::util::timeouts;
+
+mod boot_failure;
+#[cfg(feature = "erlang")]
+mod exception;
+mod host_failure;
+
+pub(crate) use boot_failure::{BootFailure, BootPhase, SpawnFault};
+#[cfg(feature = "erlang")]
+pub use exception::{Class, Exception};
+pub(crate) use host_failure::{HostFailure, HostFault};
+
+/// The error of every operation of this crate.
+///
+/// Its text names the operation and the node. It says what happened and, if that is known, what to do. It ends with the
+/// last output of the node, without colours and with other control characters escaped. The methods distinguish OTP's
+/// `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// let error = peer.apply::<u64, _>("nobody", "home", ()).await.unwrap_err();
+/// assert!(error.is_undef());
+/// assert!(error.to_string().contains("nobody::home"));
+/// # peer.stop().await?; Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Error(Box<Repr>);
+
+#[derive(Clone)]
+struct Repr {
+    kind: ErrorKind,
+    operation: String,
+    node: Option<String>,
+    what: String,
+    hint: Option<String>,
+    output: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum ErrorKind {
+    Timeout,
+    Panic(RemotePanic),
+    /// The function returned an error.
+    Returned,
+    /// A function of Erlang raised an exception.
+    #[cfg(feature = "erlang")]
+    Raised(Box<Exception>),
+    Undef,
+    BadArg,
+    BadOption,
+    NameInUse,
+    /// The requested release of OTP is not installed.
+    NotAvailable,
+    /// The node is not connected: it is booting, stopping, or down for this reason.
+    NoConnection(Option<Reason>),
+    /// The control process has ended, so there is nothing left to stop or to call.
+    NoProcess(Option<Reason>),
+    BootFailed(Box<BootFailure>),
+    /// A message or a reply exceeds the limit of the connection.
+    TooLarge,
+    /// A value that could not be encoded or decoded.
+    Codec,
+    NoScope,
+    Barrier(Break),
+    Io,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Break {
+    /// The participants disagree, or this one takes no part.
+    Refused,
+    Down(Reason),
+    TimedOut,
+    Ended,
+}
+
+impl Error {
+    /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what happened.
+    pub(crate) fn new(kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Self {
+        let (operation, what) = (operation.into(), what.into());
+        Self(Box::new(Repr { kind, operation, node: None, what, hint: None, output: None }))
+    }
+
+    /// Creates the error of an invalid start option. `fault` says what is wrong with `value`.
+    pub(crate) fn option(option: &str, value: impl fmt::Display, fault: impl fmt::Display) -> Self {
+        Self::bad_option(format!("invalid option `{option}: {value}`: {fault}"))
+    }
+
+    /// Creates the error of start options that cannot work. `what` says why.
+    pub(crate) fn bad_option(what: String) -> Self {
+        Self::new(ErrorKind::BadOption, "starting a peer", what)
+    }
+
+    /// Creates the error of a failed boot. `failure` becomes text when the error is displayed.
+    pub(crate) fn boot_failed(failure: BootFailure) -> Self {
+        Self::new(ErrorKind::BootFailed(Box::new(failure)), "starting a peer", "")
+    }
+
+    pub(crate) fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
+        let what = format!("no {waited_for} within {}", timeouts::display(limit));
+        Self::new(ErrorKind::Timeout, operation, what)
+    }
+
+    pub(crate) fn on(mut self, node: impl Into<String>) -> Self {
+        self.0.node = Some(node.into());
+        self
+    }
+
+    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.0.hint = Some(hint.into());
+        self
+    }
+
+    pub(crate) fn output(mut self, tail: String) -> Self {
+        self.0.output = (!tail.is_empty()).then_some(tail);
+        self
+    }
+
+    /// Whether a boot failed because the machine had no room or something took too long: the same start may work a
+    /// moment later.
+    pub(crate) fn is_infrastructure(&self) -> bool {
+        matches!(&self.0.kind, ErrorKind::BootFailed(failure) if failure.is_infrastructure())
+    }
+
+    /// Removes the last output of the node, for a report that shows it elsewhere.
+    pub(crate) fn without_output(mut self) -> Self {
+        self.0.output = None;
+        self
+    }
+}
+
+impl Error {
+    /// Whether the operation took too long: a call, a boot, a wait for a message or at a barrier. OTP's `timeout`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # use std::time::Duration;
+    /// #[remote]
+    /// async fn never() { std::future::pending().await }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// let error = peer.call(never, ()).timeout(Duration::from_millis(10)).await.unwrap_err();
+    /// assert!(error.is_timeout());
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_timeout(&self) -> bool {
+        match &self.0.kind {
+            ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
+            ErrorKind::BootFailed(failure) => failure.reason() == Some(&Reason::BootTimeout),
+            _ => false,
+        }
+    }
+
+    /// Whether the remote function panicked; [`panic`](Self::panic) has the details. In OTP, `call/4,5` raises the
+    /// exception.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn elect() { panic!("no quorum") }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// let error = peer.call(elect, ()).await.unwrap_err();
+    /// assert!(error.is_panic() && error.to_string().contains("no quorum"));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_panic(&self) -> bool {
+        self.panic().is_some()
+    }
+
+    /// Returns the panic of the remote function, or `None` for any other error.
+    pub fn panic(&self) -> Option<&RemotePanic> {
+        match &self.0.kind {
+            ErrorKind::Panic(panic) => Some(panic),
+            _ => None,
+        }
+    }
+
+    /// Whether the remote function returned an error, as [`peer::Result`](crate::Result). The text shows that error,
+    /// its causes, and the place of the `?` in the function.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn port(text: String) -> peer::Result<u16> { Ok(text.parse()?) }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// assert_eq!(peer.call(port, ("80".to_owned(),)).await?, 80);
+    /// let error = peer.call(port, ("http".to_owned(),)).await.unwrap_err();
+    /// assert!(error.is_returned() && error.to_string().contains("invalid digit"));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_returned(&self) -> bool {
+        self.0.kind == ErrorKind::Returned
+    }
+
+    /// Returns the exception that a function of an Erlang node raised, or `None` for any other error.
+    #[cfg(feature = "erlang")]
+    pub fn exception(&self) -> Option<&Exception> {
+        match &self.0.kind {
+            ErrorKind::Raised(exception) => Some(exception),
+            _ => None,
+        }
+    }
+
+    /// Whether the node does not have the function. OTP's `undef`.
+    pub fn is_undef(&self) -> bool {
+        #[cfg(feature = "erlang")]
+        if self.exception().is_some_and(|exception| exception.is_error("undef")) {
+            return true;
+        }
+        self.0.kind == ErrorKind::Undef
+    }
+
+    /// Whether the function takes other arguments. OTP's `badarg`.
+    pub fn is_badarg(&self) -> bool {
+        #[cfg(feature = "erlang")]
+        if self.exception().is_some_and(|exception| exception.is_error("badarg")) {
+            return true;
+        }
+        self.0.kind == ErrorKind::BadArg
+    }
+
+    /// Whether a start option was invalid; the text names the option and the value. Also true if an operation needs an
+    /// option that the peer was started without.
+    pub fn is_bad_option(&self) -> bool {
+        self.0.kind == ErrorKind::BadOption
+    }
+
+    /// Whether another node has the name.
+    pub fn is_name_in_use(&self) -> bool {
+        self.0.kind == ErrorKind::NameInUse
+    }
+
+    /// Whether the [`release`](crate::StartOptions::release) of OTP is not installed. Common Test's `not_available`.
+    pub fn is_not_available(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NotAvailable)
+    }
+
+    /// Whether the node was not connected: booting, stopping or down. OTP's `noconnection`. For a wait at a mailbox or
+    /// a barrier: whether its scope has ended.
+    pub fn is_noconnection(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended))
+    }
+
+    /// Whether the peer had already been stopped, or had ended. OTP's `noproc`.
+    pub fn is_noproc(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NoProcess(_))
+    }
+
+    /// Whether the peer could not boot. OTP's `boot_failed`. [`down_reason`](Self::down_reason) returns why, if its
+    /// process was started.
+    ///
+    /// ```
+    /// # use peer::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// let error = peer::start(StartOptions::new().exec(("sh", ["-c", "exit 3"]))).await.unwrap_err();
+    /// assert!(error.is_boot_failed());
+    /// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
+    /// # }
+    /// ```
+    pub fn is_boot_failed(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::BootFailed(_))
+    }
+
+    /// Whether a message exceeded the limit of the connection, [`frame_limit`](crate::StartOptions::frame_limit).
+    pub fn is_too_large(&self) -> bool {
+        self.0.kind == ErrorKind::TooLarge
+    }
+
+    /// Whether a value could not be encoded or decoded: an argument, a result or a message.
+    pub fn is_codec(&self) -> bool {
+        self.0.kind == ErrorKind::Codec
+    }
+
+    /// Whether the thread had no scope, or its scope had ended.
+    pub fn is_noscope(&self) -> bool {
+        self.0.kind == ErrorKind::NoScope
+    }
+
+    /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the wait timed out
+    /// ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants disagreed.
+    pub fn is_barrier(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::Barrier(_))
+    }
+
+    /// Returns why the node is down, if the operation failed for that reason.
+    ///
+    /// See [`node::halt`](crate::node::halt) for an example.
+    pub fn down_reason(&self) -> Option<&Reason> {
+        match &self.0.kind {
+            ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) => reason.as_ref(),
+            ErrorKind::BootFailed(failure) => failure.reason(),
+            ErrorKind::Barrier(Break::Down(reason)) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// Returns the full name of the node, `name@host`, if the error concerns one.
+    pub fn node(&self) -> Option<&str> {
+        self.0.node.as_deref()
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Repr { kind, operation, node, what, hint, output } = &*self.0;
+        let (what, hint) = match kind {
+            ErrorKind::BootFailed(failure) => (&failure.to_string(), &failure.hint()),
+            ErrorKind::Panic(panic) => (&panic.to_string(), hint),
+            #[cfg(feature = "erlang")]
+            ErrorKind::Raised(exception) => (&exception.to_string(), hint),
+            _ => (what, hint),
+        };
+        let operation = sanitize::text(operation);
+        match (node, operation.strip_suffix(" a peer")) {
+            (Some(node), Some(verb)) => write!(f, "{verb} peer `{node}`")?,
+            (Some(node), None) => write!(f, "{operation} on node `{node}`")?,
+            (None, _) => f.write_str(&operation)?,
+        }
+        write!(f, " failed: {}", sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  "))?;
+        if let Some(hint) = hint {
+            write!(f, "\n  help: {hint}")?;
+        }
+        if let Some(output) = output {
+            f.write_str("\n  last output of the node:")?;
+            for line in sanitize::for_job(&sanitize::text(output)).lines() {
+                write!(f, "\n    | {line}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+// Prints the text of `Display`, since `unwrap` and a test's `Result` use `Debug`.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,240 @@
+//! Why the origin cannot start nodes on another host.
+
+use std::fmt;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use crate::diag::reason::Reason;
+use crate::util::cargo;
+use crate::util::timeouts::display;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct HostFailure {
+    /// The host with back quotes, as `PEER_PLACEMENT` names it, and whether it does.
+    pub(crate) host: String,
+    /// The program that connects to it, such as `ssh`.
+    pub(crate) launcher: String,
+    pub(crate) fault: HostFault,
+    /// The last words of the launcher.
+    pub(crate) said: String,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum HostFault {
+    /// The launcher could not be executed.
+    NotExecuted(io::ErrorKind, String),
+    /// The host was reached, and the program could not be started there.
+    Spawn {
+        program: String,
+        kind: io::ErrorKind,
+        error: String,
+    },
+    Ended(Reason),
+    TimedOut(Duration),
+    /// Files of this machine could not be copied there.
+    Copy {
+        kind: io::ErrorKind,
+        error: String,
+    },
+    /// Any other failure to connect.
+    Other(String),
+}
+
+/// Texts that launchers print, what to do then, and whether the same start may work a moment later.
+type Known = (&'static [&'static str], &'static str, bool);
+
+/// What `ssh` prints if a server drops a new connection, as it does beyond `MaxStartups`.
+const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
+const REFUSED: &[&str] = &["Connection refused"];
+
+/// The first one with a text that was printed counts.
+const SAID: &[Known] = &[
+    // The host's loader and shell.
+    (&["No space left on device"], "the host's disk is full", false),
+    (
+        &["/node: Permission denied", "mkdir: ", "another user owns"],
+        "set XDG_CACHE_HOME there to a directory in which this user may write and execute files",
+        false,
+    ),
+    (&["peer: cannot create `"], "set TMPDIR there to a directory in which this user may write", false),
+    (
+        &["Exec format error", "cannot execute binary file"],
+        "use a host with the processor architecture of this machine",
+        false,
+    ),
+    (&["not a TTY", "is a terminal"], "remove `-t` from the arguments", false),
+    // ssh
+    (
+        &["Permission denied ("],
+        "ssh must log in without a prompt: check the user, and load your key into `ssh-agent`, or name it with \
+        `Host::ssh(..).args([\"-i\", PATH])`",
+        false,
+    ),
+    (
+        &["REMOTE HOST IDENTIFICATION HAS CHANGED"],
+        "if you expect the change, remove the old key: `ssh-keygen -R HOST`",
+        false,
+    ),
+    (&["Host key verification failed"], "connect once by hand, to accept the key of the host", false),
+    (&["administratively prohibited"], "the jump host must allow `AllowTcpForwarding`", false),
+    (&["Could not resolve hostname", "Name or service not known"], "check the name of the host", false),
+    (REFUSED, "nothing listens there: does its server run, and is the port right?", true),
+    (
+        &["Connection timed out", "No route to host"],
+        "the host does not answer: does it run, and does a firewall let you through?",
+        true,
+    ),
+    (DROPPED, "the host may limit new connections (`MaxStartups`), or block this machine", true),
+    // docker and podman
+    (&["permission denied while trying to connect"], "add your user to the group `docker`", false),
+    (
+        &["Cannot connect to the Docker daemon", "failed to connect to the docker API"],
+        "start the Docker daemon, or set DOCKER_HOST",
+        true,
+    ),
+    (
+        &["QPS exceeded", "Too Many Requests", "toomanyrequests", "Service Unavailable", "Bad Gateway"],
+        "the image cannot be pulled now: pull it before the tests",
+        true,
+    ),
+    (
+        &["bind source path does not exist"],
+        "the Docker daemon cannot see the files of this machine: use a daemon that runs here",
+        false,
+    ),
+    (
+        &["Unable to find image", "initializing source", "did not resolve to an alias"],
+        "check the name of the image, and build or pull it first",
+        false,
+    ),
+    // srun
+    (&["Unable to contact slurm controller"], "start `slurmctld`, or check slurm.conf", true),
+    (
+        &["Socket timed out", "nodes are busy", "resources: Resource temporarily", "Zero Bytes were transmitted"],
+        "Slurm is busy: run fewer tests at once (`--jobs`)",
+        true,
+    ),
+    (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
+    // kubectl
+    (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
+    (
+        &["the pod has ended", "completed pod", "container not found"],
+        "give the container a command that keeps it running, such as `sleep infinity`",
+        false,
+    ),
+    (
+        &["The connection to the server", "failed to download openapi"],
+        "check the cluster: `kubectl cluster-info`",
+        true,
+    ),
+    (&["(NotFound)"], "check the name of the pod, its namespace and the context: `kubectl get pods`", false),
+    (&["waiting for pod"], "`kubectl get events` shows what happened to the pod", true),
+];
+
+impl HostFailure {
+    fn known(&self) -> Option<&'static Known> {
+        // What Docker printed before a complete pull explains nothing.
+        let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
+        // A launcher that still runs has met no final error.
+        let fits = |is_passing: bool| is_passing || !matches!(self.fault, HostFault::TimedOut(_));
+        SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
+    }
+
+    /// How often to connect again before this failure is reported.
+    pub(crate) fn retries(&self) -> u32 {
+        // A proxy command that is missing closes the connection, too.
+        if self.launcher != "ssh" || self.said.contains("not found") {
+            return 0;
+        }
+        match self.known() {
+            Some((DROPPED, ..)) => 12,
+            Some((REFUSED, ..)) => 3,
+            _ => 0,
+        }
+    }
+
+    /// Whether the same start may work a moment later.
+    pub(crate) fn is_infrastructure(&self) -> bool {
+        match (&self.fault, self.known()) {
+            (HostFault::Spawn { kind, .. } | HostFault::Copy { kind, .. }, _) => {
+                matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut)
+            }
+            (_, Some((.., infrastructure))) => *infrastructure,
+            (fault, None) => matches!(fault, HostFault::TimedOut(_)),
+        }
+    }
+
+    pub(crate) fn hint(&self) -> Option<String> {
+        let shell_says = |text| self.said.contains(&format!(" {}: {text}", self.launcher));
+        if matches!(self.fault, HostFault::NotExecuted(io::ErrorKind::NotFound, _))
+            || ["not found", "command not found"].into_iter().any(shell_says)
+        {
+            return Some(format!("install `{}` on this machine", self.launcher));
+        }
+        match (&self.fault, self.known()) {
+            (HostFault::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
+                Some(match cargo::build_command(Path::new(program)) {
+                    Some(command) => format!("build it here first: `{command}`"),
+                    None => format!(
+                        "install `{program}` there; for a program of this package, write \
+                        `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies it"
+                    ),
+                })
+            }
+            (HostFault::TimedOut(_), known) => {
+                let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
+                Some(known.map_or_else(|| longer.to_owned(), |(_, hint, _)| format!("{hint}; {longer}")))
+            }
+            (_, Some((_, hint, _))) => Some((*hint).to_owned()),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for HostFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { host, launcher, fault, said } = self;
+        match fault {
+            HostFault::Spawn { program, error, .. } => write!(f, "cannot start `{program}` on host {host}: {error}")?,
+            HostFault::Copy { error, .. } => write!(f, "cannot copy files to host {host}: {error}")?,
+            HostFault::NotExecuted(_, error) => {
+                write!(f, "cannot reach host {host}: cannot execute `{launcher}`: {error}")?;
+            }
+            HostFault::Ended(reason) => write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?,
+            HostFault::TimedOut(limit) => {
+                let limit = display(*limit);
+                write!(f, "cannot reach host {host}: `{launcher}` has not started a node there within {limit}")?;
+            }
+            HostFault::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
+        }
+        let words = said.trim().lines().map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
+        words.into_iter().try_for_each(|line| write!(f, "\n{launcher}: {line}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_error_decides() {
+        let pulling = "Unable to find image 'db:1' locally\n";
+        let pulled = format!("{pulling}Status: Downloaded newer image for db:1\n");
+        let ended = || HostFault::Ended(Reason::Exited(1));
+        let cases = [
+            (ended(), format!("{pulling}manifest unknown"), "check the name of the image", false),
+            (ended(), format!("{pulling}toomanyrequests"), "the image cannot be pulled now", true),
+            (ended(), format!("{pulled}bind source path does not exist"), "the Docker daemon cannot see", false),
+            (ended(), format!("{pulled}network lab not found"), "none", false),
+            (HostFault::TimedOut(Duration::ZERO), pulling.to_owned(), "to wait longer", true),
+            (ended(), "failed to connect to the docker API".to_owned(), "start the Docker daemon", true),
+            (ended(), "Unable to allocate resources: Socket timed out on send/recv".to_owned(), "Slurm is busy", true),
+        ];
+        for (fault, said, hint, is_infrastructure) in cases {
+            let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), fault, said };
+            assert!(failure.hint().as_deref().unwrap_or("none").starts_with(hint), "{failure:?}");
+            assert_eq!(failure.is_infrastructure(), is_infrastructure, "{failure:?}");
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! A connection to another node, after the handshake: frames, ticks and a queue.
+
+use std::convert::Infallible;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, MutexGuard};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+
+use super::control::LARGEST;
+use super::handshake::Capabilities;
+use super::readers;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, Deadline};
+
+/// A tick is answered if nothing was sent for this long, so that two nodes do not answer each other's
+/// answers. Less than a quarter of `SHORTEST_TICKTIME`.
+const TICK_ANSWER: Duration = Duration::from_millis(500);
+/// How long the news that a process has started waits for its result, to be sent together.
+const NEXT_FRAME: Duration = Duration::from_millis(1);
+
+/// Senders wait while the queue has more bytes than this.
+const FULL: usize = 1 << 20;
+/// An empty frame: a sign of life.
+const TICK: [u8; 4] = [0; 4];
+/// After so many quarters of the ticktime without a byte, the other node counts as lost.
+const SILENT: u32 = 4;
+/// How the reason begins in that case.
+pub(crate) const WAS_SILENT: &str = "it was silent";
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    /// Non-blocking. The I/O thread does not watch it, or each message would wake that thread.
+    stream: Arc<TcpStream>,
+    pub(super) capabilities: Capabilities,
+    queue: Mutex<Queue>,
+    /// Notified when the queue has something to write.
+    left: Notify,
+    /// Notified when a frame waits for the next one.
+    waits: Notify,
+    /// Notified when the queue is shorter, and not full.
+    room: Notify,
+    /// How many bytes have arrived since the last check.
+    heard: AtomicUsize,
+}
+
+#[derive(Debug)]
+struct Queue {
+    bytes: Vec<u8>,
+    /// How many of them are written already.
+    written: usize,
+    is_closed: bool,
+    last_sent: Instant,
+}
+
+impl Connection {
+    pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
+        let queue = Queue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
+        let (left, waits, room, heard) = Default::default();
+        Self { stream: Arc::new(stream), capabilities, queue: Mutex::new(queue), left, waits, room, heard }
+    }
+
+    /// Sends a frame after all earlier ones. Returns false if the connection is closed.
+    pub(super) fn send(&self, head: &[u8], payload: &[u8]) -> bool {
+        let Some(mut queue) = self.queued(head, payload) else { return false };
+        // The I/O thread writes what is left, and notices an error.
+        let _ = queue.write(&self.stream);
+        if !queue.bytes.is_empty() {
+            self.left.notify_one();
+        }
+        if !queue.is_full() {
+            self.room.notify_waiters();
+        }
+        true
+    }
+
+    /// Sends a frame together with the next one, which may follow at once: otherwise after [`NEXT_FRAME`]. Returns false if
+    /// the connection is closed.
+    pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
+        let is_queued = self.queued(head, payload).is_some();
+        self.waits.notify_one();
+        is_queued
+    }
+
+    fn queued(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, Queue>> {
+        let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return None;
+        }
+        queue.bytes.extend_from_slice(head);
+        queue.bytes.extend_from_slice(payload);
+        queue.last_sent = timeouts::now();
+        Some(queue)
+    }
+
+    /// Waits until the queue is not full, or the connection is closed.
+    pub(super) async fn has_room(&self) {
+        self.wait(|queue| !queue.is_full()).await;
+    }
+
+    /// Waits until the queue is written, or the connection is closed.
+    pub(super) async fn is_written(&self) {
+        self.wait(|queue| queue.bytes.is_empty()).await;
+    }
+
+    async fn wait(&self, is_met: fn(&Queue) -> bool) {
+        loop {
+            let room = self.room.notified();
+            // Holds for notifications from now on.
+            tokio::pin!(room);
+            room.as_mut().enable();
+            if is_met(&self.queue.lock()) {
+                return;
+            }
+            room.await;
+        }
+    }
+
+    /// Closes the connection, and drops what was not sent.
+    pub(super) fn close(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_closed = true;
+        queue.bytes = Vec::new();
+        queue.written = 0;
+        // Fails if the other side has closed it already.
+        let _ = self.stream.shutdown(Shutdown::Both);
+        drop(queue);
+        self.room.notify_waiters();
+    }
+
+    /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it ended.
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        ticktime: Duration,
+        probe: impl Fn(),
+        handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+    ) -> String {
+        let mut read = std::pin::pin!(self.read(handle));
+        let why = tokio::select! {
+            why = &mut read => {
+                self.close();
+                return why;
+            }
+            Err(error) = self.write() => error.to_string(),
+            never = self.write_waiting() => match never {},
+            () = self.tick(ticktime, probe) => {
+                format!("{WAS_SILENT} for {}, the `net_ticktime`", timeouts::display(ticktime))
+            }
+        };
+        self.close();
+        // Processes receive what has arrived before they learn of the loss.
+        read.await;
+        why
+    }
+
+    async fn read(self: &Arc<Self>, mut handle: impl FnMut(&[u8]) -> bool + Send + 'static) -> String {
+        let (this, mut frames) = (Arc::clone(self), Frames::default());
+        let consume = move |bytes: &[u8]| {
+            this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
+            let mut take = |frame: &[u8]| {
+                if frame.is_empty() {
+                    this.answer_tick();
+                }
+                frame.is_empty() || handle(frame)
+            };
+            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent bytes that are no message".to_owned()) }
+        };
+        let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
+        ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
+    }
+
+    /// Writes what senders have left in the queue, until that fails.
+    async fn write(&self) -> io::Result<Infallible> {
+        let write = || {
+            let mut queue = self.queue.lock();
+            queue.write(&self.stream)?;
+            if !queue.is_full() {
+                self.room.notify_waiters();
+            }
+            io::Result::Ok(())
+        };
+        loop {
+            self.left.notified().await;
+            while !self.queue.lock().bytes.is_empty() {
+                match write() {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?.writable().await?;
+                    }
+                    written => written?,
+                }
+            }
+        }
+    }
+
+    /// Has the frames written that no other frame has taken along.
+    async fn write_waiting(&self) -> Infallible {
+        loop {
+            self.waits.notified().await;
+            Deadline::after(NEXT_FRAME).passed().await;
+            self.left.notify_one();
+        }
+    }
+
+    /// Sends ticks, until the other node has been silent for too long. That node may have a longer ticktime, and
+    /// does not answer ticks: so `probe` sends a request that it must answer.
+    async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
+        let mut silent = 0;
+        while silent < SILENT {
+            Deadline::after(ticktime / 4).passed().await;
+            // Counts turns of this loop and not time: a process that was stopped has not read what arrived meanwhile.
+            silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
+            self.send_tick();
+            if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
+                probe();
+            }
+        }
+    }
+
+    /// Other nodes may have a shorter ticktime, so they receive an answer.
+    fn answer_tick(&self) {
+        if timeouts::now().saturating_duration_since(self.queue.lock().last_sent) > TICK_ANSWER {
+            self.send_tick();
+        }
+    }
+
+    fn send_tick(&self) {
+        // What is still in the queue is as good as a tick.
+        if self.queue.lock().bytes.is_empty() {
+            self.send(&TICK, &[]);
+        }
+    }
+}
+
+impl Queue {
+    fn is_full(&self) -> bool {
+        self.bytes.len() - self.written > FULL
+    }
+
+    /// Writes as much as the kernel takes.
+    fn write(&mut self, mut stream: &TcpStream) -> io::Result<()> {
+        if self.bytes.is_empty() {
+            return Ok(());
+        }
+        self.written += stream.write(&self.bytes[self.written..])?;
+        if self.written == self.bytes.len() {
+            self.written = 0;
+            self.bytes.clear();
+            self.bytes.shrink_to(FULL);
+        } else if self.written > self.bytes.len() / 2 {
+            self.bytes.drain(..self.written);
+            self.written = 0;
+        }
+        Ok(())
+    }
+}
+
+/// Divides bytes into frames, each with its length in four bytes before it.
+#[derive(Debug, Default)]
+struct Frames {
+    /// The unfinished frame, with its length.
+    partial: Vec<u8>,
+}
+
+impl Frames {
+    /// Passes each whole frame to `take`. Returns false if `take` does, or a frame is too long. Allocates only what has
+    /// arrived.
+    fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
+        loop {
+            let length = self.partial.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);
+            if length.is_some_and(|length| length > LARGEST) {
+                return false;
+            }
+            let whole = 4 + length.unwrap_or_default();
+            let missing = whole - self.partial.len();
+            if missing == 0 && length.is_some() {
+                if !take(&self.partial[4..]) {
+                    return false;
+                }
+                self.partial.clear();
+                self.partial.shrink_to(FULL);
+                continue;
+            }
+            if bytes.is_empty() {
+                return true;
+            }
+            let (more, rest) = bytes.split_at(missing.min(bytes.len()));
+            self.partial.extend_from_slice(more);
+            bytes = rest;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_arrive_whole_however_they_are_cut() {
+        let stream = [&[0, 0, 0, 2, 7, 8][..], &TICK, &[0, 0, 0, 1, 9]].concat();
+        for cut in 0..stream.len() {
+            let mut frames = Frames::default();
+            let mut taken = Vec::new();
+            for part in [&stream[..cut], &stream[cut..]] {
+                assert!(frames.add(part, &mut |frame| {
+                    taken.push(frame.to_vec());
+                    true
+                }));
+            }
+            assert_eq!(taken, [&[7, 8][..], &[], &[9]]);
+        }
+        assert!(!Frames::default().add(&[255; 4], &mut |_| true));
+    }
+}

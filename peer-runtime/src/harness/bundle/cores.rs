@@ -1,0 +1,112 @@
+//! Finds the core file of a node that a signal killed. core(5) describes where the kernel writes it.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Resource, getrlimit};
+
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::origin::Footprint;
+use crate::util::setting;
+
+/// Copies core files into bundles. They contain the environment, with the secrets of a job.
+pub(super) const COPY: &str = "PEER_DUMP_CORES";
+/// The signals whose default action dumps core.
+const SIGNALS: [i32; 10] = {
+    use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ};
+    [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ]
+};
+/// The notes of a core file follow its program headers, within this many bytes.
+const HEAD: u64 = 4 << 20;
+
+pub(crate) struct Core {
+    pub(crate) node: String,
+    pub(crate) path: Option<PathBuf>,
+    program: PathBuf,
+    /// The command that opens it, or why there is none.
+    pub(crate) command: Result<String, String>,
+}
+
+impl Core {
+    /// Returns `None` if the end of the node dumps no core. `seen` are core files in the directories of the test.
+    pub(crate) fn of(node: &Footprint, seen: &[PathBuf]) -> Option<Self> {
+        let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if SIGNALS.contains(&signal));
+        let pid = node.pid.filter(|_| dumps)?;
+        let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap_or_default();
+        let pattern = pattern.trim_end();
+        let folder = node.directory.join(Path::new(pattern).parent().unwrap_or(Path::new("")));
+        let is_new = |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
+        let new = fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| file.metadata().is_ok_and(is_new));
+        let path = new.map(|file| file.path()).chain(seen.iter().cloned()).find(|path| is_core_of(path, pid));
+        let program = installed(&node.program);
+        let command = match &path {
+            Some(path) => Ok(format!("gdb {} {}", quoted(&program), quoted(path))),
+            None => elsewhere(pattern, pid, getrlimit(Resource::Core).current != Some(0)),
+        };
+        Some(Self { node: node.name.clone(), path, program, command })
+    }
+
+    /// Copies the file and its executable to `cores/<number>` of a bundle, if the user has asked for that.
+    pub(crate) fn copy(&self, bundle: &Path, number: usize) -> Result<(), String> {
+        let Some(path) = self.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
+        let folder = bundle.join(format!("cores/{number}"));
+        // A core file is private. The copy gets the permissions of the bundle.
+        let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
+        let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
+        let copied = copied.and_then(|_| copy(&self.program, "executable"));
+        copied.map(drop).map_err(|error| format!("cannot copy `{}` into the bundle: {error}", path.display()))
+    }
+}
+
+fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String> {
+    match pattern.strip_prefix(['|', '@']).and_then(|handler| handler.split_whitespace().next()) {
+        _ if !is_enabled => Err("none; run the tests after `ulimit -c unlimited`".to_owned()),
+        Some(handler) if handler.contains("systemd") => Ok(format!("coredumpctl gdb {pid}")),
+        Some(handler) => {
+            Err(format!("passed to `{handler}`; for a file, run `sudo sysctl kernel.core_pattern=core.%p`"))
+        }
+        None => Err(format!("none found for process {pid}; kernel.core_pattern is `{pattern}`")),
+    }
+}
+
+/// Whether these first bytes of a file are an ELF header of type `ET_CORE`.
+pub(super) fn is_core(head: &[u8]) -> bool {
+    head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&libc::ET_CORE.to_ne_bytes())
+}
+
+/// Nodes may share a directory, and the name of the file may lack the process id. The note `NT_PRPSINFO` has it.
+fn is_core_of(path: &Path, pid: u32) -> bool {
+    let note = [&libc::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
+    // In the note, 24 bytes of state, flags and owner precede the id.
+    let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
+    let head = |bytes| {
+        let mut head = Vec::new();
+        File::open(path).and_then(|file| file.take(bytes).read_to_end(&mut head)).map(|_| head).unwrap_or_default()
+    };
+    is_core(&head(size_of::<libc::Elf64_Ehdr>() as u64))
+        && head(HEAD).windows(note.len() + 24 + size_of::<u32>()).any(is_it)
+}
+
+fn installed(program: &Path) -> PathBuf {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&path).map(|folder| folder.join(program)).find(|path| path.is_file());
+    found.or_else(|| std::path::absolute(program).ok()).unwrap_or_default()
+}
+
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_core_file_is_explained() {
+        assert_eq!(elsewhere("|/usr/lib/systemd/systemd-coredump %P", 7, true).unwrap(), "coredumpctl gdb 7");
+        assert!(elsewhere("|/usr/share/apport/apport -p%p", 7, true).unwrap_err().contains("apport/apport`"));
+        assert!(elsewhere("core", 7, false).unwrap_err().contains("ulimit -c"));
+    }
+}

@@ -1,0 +1,51 @@
+//! The summary of a job of GitHub Actions: a line of Markdown for each attempt that did not simply pass.
+
+use std::fs::File;
+use std::io::{self, Write};
+
+use super::index::Entry;
+use super::run;
+use crate::util::setting;
+
+/// The file whose Markdown is shown on the page of the job.
+const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
+/// GitHub drops the whole summary of a step if it exceeds 1 MiB.
+const LONGEST: u64 = 1_000_000;
+
+pub(crate) fn add(entry: &Entry<'_>) -> Result<(), String> {
+    let Some(path) = setting::text(SUMMARY) else { return Ok(()) };
+    let attempt = if entry.attempt.is_empty() { String::new() } else { format!(" on {}", entry.attempt) };
+    let what = match entry.verdict {
+        "passed" => return Ok(()),
+        "flaky" => format!("is **flaky**: it passed{attempt}"),
+        "skipped" => format!("was skipped: {}", code(entry.headline)),
+        _ => format!("**failed**{attempt}: {}", code(entry.headline)),
+    };
+    let line = format!("- {} in {} {what}\n", code(entry.name), code(&run::executable()));
+    let written = File::options().append(true).create(true).open(&path).and_then(|mut file| {
+        if file.metadata()?.len() > LONGEST {
+            return Err(io::Error::other("GitHub accepts only 1 MiB"));
+        }
+        // One write, because other tests write the same file.
+        file.write_all(line.as_bytes())
+    });
+    written.map_err(|error| format!("cannot write the job summary `{path}` ({SUMMARY}): {error}"))
+}
+
+/// A code span, in which no character is markup. Its fence is longer than any run of backticks in the text.
+fn code(text: &str) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
+    let (fence, space) = ("`".repeat(longest + 1), if longest > 0 || text.is_empty() { " " } else { "" });
+    format!("{fence}{space}{}{space}{fence}", text.replace(['\n', '\r'], " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_code_span() {
+        assert_eq!(code("Vec<u8> *a*\n# b"), "`Vec<u8> *a* # b`");
+        assert_eq!(code("`a` ``<b>``"), "``` `a` ``<b>`` ```");
+    }
+}

@@ -1,0 +1,131 @@
+//! The directory of a run. All test executables that one `cargo test` starts share it, and make it when it is missing.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
+
+use super::page;
+use crate::os::secure_dir;
+use crate::os::tree::Seen;
+use crate::process::client;
+use crate::util::cargo;
+use crate::util::name;
+use crate::util::setting;
+use crate::util::timeouts::BUNDLES_KEPT;
+
+/// How many runs keep their bundles.
+const KEPT: usize = 10;
+
+/// Names another directory than `peer-dumps`. A relative path is in cargo's target directory. An empty value turns
+/// bundles off, as `off` does.
+pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
+
+/// The name of the directory of this run.
+pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
+    let runner = client::runner().unwrap_or_else(std::process::id);
+    // Artifacts of GitHub cannot have colons in their names.
+    format!("{}-{runner}", humantime::format_rfc3339_seconds(started(runner))).replace(':', ".")
+});
+
+pub(crate) fn is_wanted() -> bool {
+    std::env::var_os(DIRECTORY).is_none() || setting::is_on(DIRECTORY)
+}
+
+/// The directory of all runs. `None` if cargo did not build this executable, and no directory is named.
+pub(super) fn parent() -> Option<PathBuf> {
+    let chosen = setting::text(DIRECTORY).filter(|text| setting::switch(text).is_err()).map(PathBuf::from);
+    let Some(target) = cargo::output_dir() else { return std::path::absolute(chosen?).ok() };
+    let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
+    Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
+}
+
+/// Finds or makes the directory of this run. Making it removes old runs.
+pub(super) fn create() -> io::Result<PathBuf> {
+    let parent = parent().ok_or(io::ErrorKind::NotFound)?;
+    let run = parent.join(&*NAME);
+    if !run.exists() {
+        fs::create_dir_all(&parent)?;
+        remove_old(&parent)?;
+    }
+    // A job may run its tests in a container, and upload as another user.
+    let created = if setting::is_on("CI") { fs::create_dir(&run) } else { secure_dir::create(&run) };
+    match created {
+        // Some file systems show other permissions than those that were set.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => Ok(run),
+        created => created.map(|()| run),
+    }
+}
+
+/// The name of this executable. With that of its package, as nextest does, because many packages have a `tests/it.rs`.
+pub(crate) fn executable() -> String {
+    let name = name::of_program(&name::own_path());
+    let package = std::env::var("CARGO_PKG_NAME").ok().filter(|package| package.replace('-', "_") != name);
+    package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
+}
+
+/// Makes the directory `name`, or, for another round of the same test, `name-2` and so on.
+pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
+    let mut path = parent.join(name);
+    for n in 2_u32.. {
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => path = parent.join(format!("{name}-{n}")),
+            made => return made.map(|()| path),
+        }
+    }
+    Err(io::ErrorKind::AlreadyExists.into())
+}
+
+/// When a process started, in whole seconds. Each process of a run gets the same result.
+fn started(pid: u32) -> SystemTime {
+    let kernel = fs::read_to_string("/proc/stat").unwrap_or_default();
+    let boot = kernel.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or_default();
+    // The kernel counts hundredths of a second on every machine that `peer` supports.
+    let since = Seen::read(pid).map_or(0, |seen| seen.started / 100);
+    SystemTime::UNIX_EPOCH + Duration::from_secs(boot) + Duration::from_secs(since)
+}
+
+fn remove_old(parent: &Path) -> io::Result<()> {
+    let mut runs = Vec::new();
+    for entry in fs::read_dir(parent)? {
+        runs.extend(entry?.file_name().to_str().and_then(|name| Some((time_of(name)?, name.to_owned()))));
+    }
+    runs.sort();
+    for (started, old) in runs.iter().rev().skip(KEPT - 1) {
+        // A long run may still be adding bundles.
+        let changed = fs::metadata(parent.join(old).join(page::FILE)).and_then(|list| list.modified());
+        if changed.unwrap_or(*started).elapsed().is_ok_and(|age| age > BUNDLES_KEPT) {
+            // Another run may remove it, too.
+            let _ = fs::remove_dir_all(parent.join(old));
+        }
+    }
+    Ok(())
+}
+
+/// The time in a name such as `2026-03-31T09.30.00Z-4711`. Returns `None` for a directory that is no run.
+pub(super) fn time_of(name: &str) -> Option<SystemTime> {
+    let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
+    pid.parse::<u32>().ok()?;
+    humantime::parse_rfc3339(&time.replace('.', ":")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_directories_of_runs_are_removed() {
+        assert!(time_of("2026-03-31T09.30.00Z-4711").is_some());
+        for other in ["important", "2026-03-31", "2026-03-31T09.30.00Z", "2026-03-31T09:30:00Z-4711", "backup-4711", ""]
+        {
+            assert_eq!(time_of(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn the_start_of_a_process_is_known() {
+        let age = started(std::process::id()).elapsed().unwrap_or_default();
+        assert!(age < Duration::from_secs(24 * 60 * 60), "{age:?}");
+    }
+}

@@ -1,0 +1,43 @@
+//! The source code around the locations in a report.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::util::cargo;
+
+/// How many lines an excerpt has before and after its location.
+const AROUND: usize = 4;
+/// Larger files are generated.
+const LARGEST: u64 = 4 << 20;
+/// A message may also name a line of a configuration file, which can hold secrets.
+const EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", "exs"];
+
+pub(crate) struct Excerpt {
+    pub(crate) line: usize,
+    pub(crate) first_line: usize,
+    pub(crate) text: String,
+}
+
+/// The source locations in a text: `file:line` or `file:line:column`.
+pub(crate) fn locations(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| c.is_whitespace() || "()`,;".contains(c));
+    words.map(|word| word.trim_end_matches([':', '.'])).filter(|word| split(word).is_some())
+}
+
+fn split(location: &str) -> Option<(&Path, usize)> {
+    let mut parts = location.split(':');
+    let (file, line) = (Path::new(parts.next()?), parts.next()?.parse().ok()?);
+    EXTENSIONS.contains(&file.extension()?.to_str()?).then_some((file, line))
+}
+
+/// Returns `None` if this machine does not have that line.
+pub(crate) fn excerpt(location: &str) -> Option<Excerpt> {
+    let (file, line) = split(location)?;
+    let mut paths = cargo::workspace_root().into_iter().chain([PathBuf::new()]).map(|root| root.join(file));
+    let path = paths.find(|path| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LARGEST))?;
+    let source = fs::read_to_string(path).ok()?;
+    source.lines().nth(line.checked_sub(1)?)?;
+    let first_line = line.saturating_sub(AROUND).max(1);
+    let lines: Vec<&str> = source.lines().take(line + AROUND).skip(first_line - 1).collect();
+    Some(Excerpt { line, first_line, text: lines.join("\n") })
+}

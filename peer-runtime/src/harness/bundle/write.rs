@@ -1,0 +1,66 @@
+//! Writes a bundle.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::files::Files;
+use super::{page, run};
+use crate::util::name;
+
+/// How many bytes of a test's or node's name a file name keeps. File systems allow 255 for a name.
+const LONGEST: usize = 200;
+
+/// What an attempt of a test or a hook left when it failed.
+pub(crate) struct Bundle<'a> {
+    /// Its path within the crate.
+    pub(crate) name: &'a str,
+    /// Its number, if `retries` runs it again.
+    pub(crate) retried: Option<usize>,
+    pub(crate) summary: String,
+    pub(crate) timeline: String,
+    /// The name and the text of the report, the stacks and each crash dump.
+    pub(crate) reports: Vec<(String, String)>,
+    pub(crate) files: Option<&'a Files>,
+}
+
+impl Bundle<'_> {
+    /// Writes the bundle, and returns its page.
+    pub(crate) fn write(self) -> Result<PathBuf, String> {
+        let variable = run::DIRECTORY;
+        let directory = run::parent().ok_or_else(|| {
+            format!("no bundle: this executable is outside cargo's target directory; set {variable} to a directory")
+        })?;
+        self.create().map_err(|error| {
+            format!("cannot write its bundle to `{}`: {error}; {variable} names another directory", directory.display())
+        })
+    }
+
+    fn create(&self) -> io::Result<PathBuf> {
+        let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
+        fs::create_dir_all(&executable)?;
+        let attempt = self.retried.map(|number| format!("-attempt-{number}")).unwrap_or_default();
+        let test = run::fresh(&executable, &(name::for_file(self.name, LONGEST) + &attempt))?;
+        if let Err(error) = self.fill(&test) {
+            // A part of a bundle is of no use. On a full disk it takes the space of the next one. If it cannot be removed,
+            // the first error says why.
+            let _ = fs::remove_dir_all(&test);
+            return Err(error);
+        }
+        Ok(test.join(page::FILE))
+    }
+
+    fn fill(&self, test: &Path) -> io::Result<()> {
+        self.files.map_or(Ok(()), |files| files.move_to(test))?;
+        for (file, text) in &self.reports {
+            fs::write(test.join(file), text)?;
+        }
+        fs::write(test.join("summary.json"), &self.summary)?;
+        fs::write(test.join("timeline.jsonl"), &self.timeline)?;
+        fs::write(test.join(page::FILE), page::of_test(self.name, &self.summary, &self.timeline))
+    }
+}
+
+pub(crate) fn crash_dump_name(number: usize, node: &str) -> String {
+    format!("crash_dump.{number}.{}.txt", name::for_file(node, LONGEST))
+}

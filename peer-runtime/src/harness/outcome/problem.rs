@@ -1,0 +1,229 @@
+//! Why an attempt of a test or a hook did not pass.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use super::rank_failure::RankFailure;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::error::Error;
+use crate::diag::leak::Leak;
+use crate::harness::declare::BodyError;
+use crate::scope::Panicked;
+use crate::util::timeouts;
+use crate::util::truncate;
+
+/// How clients say that they gave up. A socket's time-out is `EAGAIN`.
+const TIMEOUTS: [&str; 10] = [
+    "timed out",
+    "timedout",
+    "timeout",
+    "time-out",
+    " within ",
+    " in time",
+    "elapsed",
+    "deadline",
+    "wouldblock",
+    "temporarily unavailable",
+];
+
+/// Why an attempt of a test or a hook did not pass.
+#[derive(Clone, Debug)]
+pub(crate) enum Fault {
+    /// The body panicked.
+    Panicked(PanicFault),
+    /// The body returned an error.
+    Returned(BodyError),
+    /// The body did not pass in one of the nodes.
+    Rank(Box<RankFailure>),
+    /// One of the nodes did not boot.
+    Boot(Error),
+    /// A linked peer went down. Holds its report.
+    Crashed(String),
+    /// It exceeded its timetrap.
+    TimedOut(Duration),
+    /// Cleanup took longer than the time that an interrupt leaves it.
+    GraceExpired(Duration),
+    /// The test passed, but its peers leaked processes.
+    Leaked(Vec<Leak>),
+    /// The test passed, but linked peers crashed and the test did not notice.
+    UnnoticedCrash(Vec<Arc<UnexpectedExit>>),
+    /// `peer::skip`, with its reason.
+    Skipped(String),
+    /// A hook before the test did not pass.
+    Init { hook: String, fault: Box<Self> },
+    /// The test passed or was skipped, but a hook after it failed.
+    End { hook: String, after_skip: bool, fault: Box<Self> },
+    /// Dropping the fixture of a hook failed.
+    Drop(Box<Self>),
+    /// The run was interrupted.
+    Interrupted,
+    /// No thread or no runtime could be started for it.
+    NotRun(String),
+}
+
+/// A panic.
+#[derive(Clone, Debug)]
+pub(crate) struct PanicFault {
+    pub(crate) message: String,
+    /// When and where it happened, if this crate's panic hook saw it.
+    pub(crate) at: Option<SystemTime>,
+    pub(crate) location: Option<String>,
+    /// The panic with its backtrace, if panics are recorded for the report.
+    pub(crate) recorded: Option<Box<Panicked>>,
+}
+
+impl Fault {
+    /// The fault itself, without the hook in which it happened.
+    pub(crate) fn innermost(&self) -> &Self {
+        match self {
+            Self::Init { fault, .. } | Self::End { fault, .. } | Self::Drop(fault) => fault.innermost(),
+            fault => fault,
+        }
+    }
+
+    /// Whether the test or an init called `peer::skip`.
+    pub(crate) fn is_skip(&self) -> bool {
+        match self {
+            Self::Skipped(_) => true,
+            Self::Init { fault, .. } => fault.is_skip(),
+            _ => false,
+        }
+    }
+
+    /// Whether the run stopped waiting before the body ended.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        matches!(self.innermost(), Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted)
+    }
+
+    /// Whether the test waited for something that did not happen in time.
+    pub(crate) fn is_timeout(&self) -> bool {
+        let says_so = || mentions_timeout(&self.innermost().to_string());
+        match self.innermost() {
+            Self::TimedOut(_) | Self::Interrupted => true,
+            Self::Returned(error) => {
+                error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
+            }
+            Self::Panicked(_) => says_so(),
+            _ => false,
+        }
+    }
+
+    /// The message, if the body of the test itself panicked, here or in a node.
+    pub(crate) fn panic_message(&self) -> Option<&str> {
+        match self {
+            Self::Panicked(panic) => Some(&panic.message),
+            Self::Rank(failure) => failure.panic().map(|panic| panic.message()),
+            _ => None,
+        }
+    }
+
+    /// The recorded panic that caused the fault.
+    pub(crate) fn recorded_panic(&self) -> Option<&Panicked> {
+        match self.innermost() {
+            Self::Panicked(panic) => panic.recorded.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Whether the machine caused the fault, not the test: a peer could not boot, or no thread could be started.
+    pub(crate) fn is_infrastructure(&self) -> bool {
+        match self {
+            Self::Boot(_) | Self::NotRun(_) => true,
+            Self::Returned(error) => error.error().is_some_and(Error::is_infrastructure),
+            Self::Rank(failure) => failure.is_infrastructure(),
+            Self::Init { fault, .. } => fault.is_infrastructure(),
+            _ => false,
+        }
+    }
+
+    /// `file:line:column`, if it is known.
+    pub(crate) fn location(&self) -> Option<String> {
+        match self.innermost() {
+            Self::Panicked(panic) => panic.location.clone(),
+            Self::Returned(BodyError::Failed { location, .. }) => Some(location.clone()),
+            Self::Rank(failure) => failure.location(),
+            _ => None,
+        }
+    }
+
+    /// Marks the fault as one of `hook`, which ran before the test.
+    pub(crate) fn in_init(self, hook: String) -> Self {
+        match self {
+            Self::Interrupted | Self::NotRun(_) => self,
+            fault => Self::Init { hook, fault: Box::new(fault) },
+        }
+    }
+}
+
+/// Describes the fault without its location.
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Panicked(panic) => f.write_str(&panic.message),
+            // The report shows the output of all nodes elsewhere.
+            Self::Returned(error) => match (error.error(), error) {
+                (Some(error), _) => write!(f, "{}", error.clone().without_output()),
+                (None, BodyError::Failed { text, .. } | BodyError::Other(text)) => f.write_str(text),
+                (None, BodyError::Error(error)) => write!(f, "{error}"),
+            },
+            Self::Rank(failure) => write!(f, "{} {}", failure.subject(), failure.reason()),
+            Self::Boot(error) => write!(f, "{}", error.clone().without_output()),
+            Self::Crashed(report) => write!(f, "a node went down: {report}"),
+            Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
+            Self::GraceExpired(limit) => {
+                write!(f, "still running {} after the interrupt", timeouts::display(*limit))
+            }
+            Self::Leaked(leaks) => {
+                f.write_str("its nodes leaked processes: ")?;
+                leaks
+                    .iter()
+                    .enumerate()
+                    .try_for_each(|(at, leak)| write!(f, "{}{leak}", if at == 0 { "" } else { "; " }))
+            }
+            Self::UnnoticedCrash(exits) => {
+                let lines: Vec<String> = exits.iter().map(ToString::to_string).collect();
+                f.write_str(&lines.join("\n"))?;
+                if exits.iter().any(|exit| exit.was_stopping) {
+                    f.write_str("\n  help: a test that expects this calls `exit_status()` after `stop()`")?;
+                }
+                Ok(())
+            }
+            Self::Skipped(why) => f.write_str(why),
+            Self::Init { fault, .. } if fault.is_skip() => write!(f, "{fault}"),
+            Self::Init { hook, fault } | Self::End { hook, fault, .. } => write!(f, "{hook} failed: {fault}"),
+            Self::Drop(fault) => write!(f, "the `Drop` of its fixture failed: {fault}"),
+            Self::Interrupted => f.write_str("the run was interrupted"),
+            Self::NotRun(error) => write!(f, "could not run: {error}"),
+        }
+    }
+}
+
+fn mentions_timeout(text: &str) -> bool {
+    let text = truncate::text(text).to_lowercase();
+    // Neither compared values count, except errors, nor names such as `election_timeout`.
+    let is_value = |line: &&str| {
+        ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
+    };
+    text.lines().filter(|line| !is_value(line)).any(|line| {
+        let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
+        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && !line[at + words.len()..].starts_with('_'))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_outs_of_clients_are_recognised() {
+        for text in
+            ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
+        {
+            assert!(mentions_timeout(text), "{text}");
+        }
+        for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
+            assert!(!mentions_timeout(text), "{text}");
+        }
+    }
+}

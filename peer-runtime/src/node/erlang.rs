@@ -1,0 +1,168 @@
+//! This process as a peer of an Erlang origin, which OTP's `peer:start_link` or `?CT_PEER` has started.
+//!
+//! Its arguments are those of `erl`. The control connection speaks OTP's dialect, and the console asks the origin to print.
+
+use std::ffi::{OsString, c_int, c_void};
+use std::io;
+use std::sync::Arc;
+
+use super::boot::{self, Prepared};
+use super::{descriptors, halt, input, runtime, tunnel};
+use crate::api::owner::PeerEvents;
+use crate::diag::panic;
+use crate::distribution;
+use crate::os::{self, Start};
+use crate::protocol::erlang::packets::Packets;
+use crate::protocol::erlang::wire::Framing;
+use crate::protocol::link::blocking::Incoming;
+use crate::protocol::wire::message::{BootSpec, Connect};
+use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL};
+use crate::term::Pid;
+use crate::util::io_thread;
+use crate::util::setting;
+use crate::util::timeouts::{Deadline, LAST_WORDS};
+
+mod arguments;
+mod built_in;
+mod call;
+mod cluster;
+mod console;
+mod exception;
+mod settings;
+mod state;
+
+use arguments::Arguments;
+pub(crate) use call::Served;
+pub(super) use call::run;
+pub use exception::raise;
+use settings::Settings;
+use state::Joins;
+pub(super) use state::OtpNode;
+
+/// The variable that says that Erlang has started this process, where that is not seen: behind `ssh` or `docker`.
+const PARENT: &str = "PEER_OTP";
+/// The program that starts the processes of an Erlang node.
+const STARTER: &str = "erl_child_setup";
+
+/// This process as a node of the cluster of its origin: as a named peer of Erlang, or with
+/// [`Connection::Distribution`](crate::Connection::Distribution). `None` if it is in no cluster.
+///
+/// ```
+/// assert!(peer::erlang::own_node().is_none());
+/// ```
+pub fn own_node() -> Option<Arc<distribution::Node>> {
+    tunnel::node().or_else(|| runtime::get()?.otp.as_ref()?.cluster.get().cloned())
+}
+
+/// Sends a message of the origin to a process of this node. Returns false if the node is in no cluster.
+pub(super) fn forward(to: &Pid, message: &[u8]) -> bool {
+    let Some(node) = own_node() else { return false };
+    let (to, message) = (to.clone(), message.to_vec());
+    io_thread::spawn(async move { node.member().send(&to, message).await });
+    true
+}
+
+/// Shows what a program has written that ends before it has entered. Runs at its end.
+extern "C" fn show_unentered() {
+    if let Some(otp) = boot::PREPARED.lock().take().and_then(|prepared| prepared.otp) {
+        otp.show_output();
+    }
+}
+
+/// Prints what the process has written last, and writes a crash dump if it has panicked. Runs when it ends.
+pub(super) extern "C" fn finish(status: c_int, _: *mut c_void) {
+    if status == halt::PANICKED
+        && let Some(file) = std::env::var_os(console::DUMP)
+    {
+        let why = panic::last().unwrap_or_default();
+        // Without the file, the console still has the panic.
+        let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {why}\n"));
+    }
+    if let Some(node) = runtime::get()
+        && let Some(otp) = &node.otp
+    {
+        otp.console.print(&node.out);
+        node.out.finish(&[], Deadline::after(LAST_WORDS));
+    }
+}
+
+/// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
+pub(crate) fn prepare(args: &[OsString], start: &Start, owner: Arc<dyn PeerEvents>) -> Option<Prepared> {
+    let found = Arguments::find(args)?;
+    if !is_child_of_erlang() {
+        return None;
+    }
+    halt::find_keeper();
+    os::at_exit(show_unentered);
+    // Main sees the arguments of the program only.
+    for at in found.consumed.iter().rev() {
+        start.hide(*at);
+    }
+    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|fault| boot::fail(&fault));
+    for values in settings.all("-env") {
+        if let [name, value, ..] = values {
+            os::set_variable(start, name.as_ref(), value.as_ref());
+        }
+    }
+    Some(try_prepare(found, settings, owner).unwrap_or_else(|error| boot::fail(&error.to_string())))
+}
+
+/// Whether an Erlang node has started this process, directly or by a shell. Other programs may have arguments that look like
+/// those of a peer.
+fn is_child_of_erlang() -> bool {
+    let mut parent = Some(std::os::unix::process::parent_id());
+    while let Some(pid) = parent.filter(|pid| *pid > 1) {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+        let value = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+        if value("Name:") == Some(STARTER) {
+            return true;
+        }
+        parent = value("PPid:").and_then(|pid| pid.parse().ok());
+    }
+    setting::variable(PARENT, setting::switch).unwrap_or_else(|fault| boot::fail(&fault)) == Some(true)
+}
+
+fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
+    let Arguments { connect, args, control, .. } = arguments;
+    let full_name = settings.name(control.as_ref().map(|origin| origin.node.as_str())).map_err(io::Error::other)?;
+    let mut stdin = descriptors::take_input()?;
+    descriptors::empty_input()?;
+    let errors = descriptors::copy_errors()?;
+    let is_standard_io = connect == Connect::StandardIo && control.is_none();
+    let (mut frames, console) = descriptors::own_console(is_standard_io)?;
+    let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
+    if settings.has("-init_debug") {
+        // As `erl` begins. Fails only if the console is closed.
+        let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
+    }
+    let control = match control {
+        Some(origin) => {
+            let (node, other) = Packets::pair()?;
+            stdin = node.try_clone()?;
+            frames = Some(node);
+            Some((origin, other))
+        }
+        None => None,
+    };
+    let (name, host) = full_name.as_deref().and_then(|name| name.split_once('@')).unwrap_or(("nonode", "nohost"));
+    let (name, host) = (name.to_owned(), Some(host.to_owned()));
+    let otp = OtpNode::new(framing, console, settings, full_name.map(|name| Joins { name, control }), errors)?;
+    let incoming = Incoming { fd: stdin, stream: otp.stream() };
+    let spec = BootSpec {
+        protocol: PROTOCOL,
+        longnames: false,
+        name,
+        host,
+        origin: String::new(),
+        token: [0; 32],
+        connect,
+        build: 0,
+        frame_limit: u32::try_from(FRAME_LIMIT).unwrap_or(u32::MAX),
+        terminal: None,
+        input: false,
+        is_watched: false,
+        debug: false,
+        directory: None,
+    };
+    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), owner, otp: Some(otp) })
+}

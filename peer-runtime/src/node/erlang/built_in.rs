@@ -1,0 +1,197 @@
+//! The functions of Erlang that OTP, Common Test and `erpc` call in every node, and a few that tests use.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Instant;
+
+use super::exception::{self, Raised, refused};
+use super::settings::full_name;
+use crate::distribution;
+use crate::node::halt;
+use crate::node::runtime::NodeRuntime;
+use crate::protocol::wire::message::{Function, Refusal};
+use crate::term::reader::Reader;
+use crate::term::{Atom, Charlist, Term, tag};
+use crate::util::mutex::Mutex;
+use crate::util::threads;
+
+/// The modules of these functions.
+const MODULES: [&str; 10] =
+    ["application", "code", "cover", "erlang", "init", "io", "net_adm", "net_kernel", "os", "sys"];
+
+/// The environments of applications: application, name and value.
+static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
+static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+fn atom(name: &'static str) -> Term {
+    Term::Atom(Atom::new(name))
+}
+
+fn pair(first: Term, second: Term) -> Term {
+    Term::Tuple(vec![first, second])
+}
+
+fn string(text: &str) -> Term {
+    Term::new(&Charlist::new(text)).unwrap_or_else(|_| Term::List(Vec::new()))
+}
+
+fn integer(number: impl TryInto<i64>) -> Term {
+    Term::Integer(number.try_into().unwrap_or(i64::MAX))
+}
+
+/// The text of a list of characters, a binary or an atom.
+fn text(term: &Term) -> Option<String> {
+    term.get().ok()
+}
+
+/// Runs a function of Erlang itself. Returns `None` if this node does not have it.
+pub(super) fn built_in(
+    node: &'static NodeRuntime,
+    function: &Function<'_>,
+    arguments: &[u8],
+) -> Option<Result<Term, Raised>> {
+    let Function::Named { module, name, .. } = function else { return None };
+    if !MODULES.contains(module) {
+        return None; // Most calls: functions of Rust.
+    }
+    let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
+    let badarg = || Err(refused(Refusal::BadArg, "", function, arguments));
+    if let Some(answer) = cluster(node).and_then(|cluster| cluster.member().about_nodes(module, name, &args)) {
+        return Some(Ok(Term::decode(&threads::block_on(answer)).unwrap_or_else(|_| atom("ok"))));
+    }
+    Some(Ok(match (*module, *name, &args[..]) {
+        ("erlang", "halt", []) | ("init", "stop", []) => end(node, *name == "halt", 0),
+        ("erlang", "halt", [Term::Integer(status), ..]) | ("init", "stop", [Term::Integer(status)]) => {
+            end(node, *name == "halt", i32::try_from(*status).unwrap_or(1))
+        }
+        ("erlang", "halt", [slogan, ..]) => {
+            node.note(&text(slogan).unwrap_or_else(|| slogan.to_string()));
+            end(node, true, 1)
+        }
+        ("erlang", "throw" | "exit" | "error", [reason]) => {
+            return Some(Err(exception::raised(name, reason.clone(), function, arguments)));
+        }
+        ("erlang", "node", []) => Term::Atom(Atom::new(node.name.clone())),
+        ("erlang", "is_alive", []) => atom("false"),
+        ("net_kernel", "start", [Term::List(options)]) => match options.first() {
+            Some(Term::Atom(name)) => {
+                match become_distributed(node, name.as_str(), options.contains(&atom("longnames"))) {
+                    Ok(pid) => pair(atom("ok"), pid),
+                    Err(why) => pair(atom("error"), string(&why)),
+                }
+            }
+            _ => return Some(badarg()),
+        },
+        ("erlang", "nodes", [kinds]) => {
+            return Some(distribution::nodes(kinds, &Atom::new(node.name.clone()), Vec::new()).map_or_else(badarg, Ok));
+        }
+        ("erlang", "nodes", []) => Term::List(Vec::new()),
+        ("erlang", "whereis", [_]) => atom("undefined"),
+        ("erlang", "statistics", [Term::Atom(what)]) if what == "wall_clock" => {
+            pair(integer(BEGUN.elapsed().as_millis()), integer(0))
+        }
+        ("erlang", "system_info", [Term::Atom(what)]) => match what.as_str() {
+            "otp_release" => string("rust"),
+            "process_count" => integer(0),
+            "schedulers" | "schedulers_online" | "logical_processors" => {
+                integer(std::thread::available_parallelism().map_or(1, usize::from))
+            }
+            _ => return Some(badarg()),
+        },
+        ("os", "getpid", []) => string(&std::process::id().to_string()),
+        ("os", "getenv", [name, default @ ..]) => match text(name).and_then(|name| std::env::var(name).ok()) {
+            Some(value) => string(&value),
+            None => default.first().cloned().unwrap_or_else(|| atom("false")),
+        },
+        ("code", "add_path" | "add_patha" | "add_pathz" | "is_sticky" | "unstick_mod" | "stick_mod", _) => atom("true"),
+        ("code", "add_paths" | "add_pathsa" | "add_pathsz", _) => atom("ok"),
+        ("cover", "remote_start", _) => pair(atom("error"), atom("not_an_erlang_node")),
+        ("application", "ensure_all_started", _) => pair(atom("ok"), Term::List(Vec::new())),
+        ("application", "ensure_started" | "start", _) => atom("ok"),
+        ("application", "set_env", [app, name, value, ..]) => {
+            let mut all = ENVIRONMENT.lock();
+            all.retain(|(its_app, its_name, _)| (its_app, its_name) != (app, name));
+            all.push((app.clone(), name.clone(), value.clone()));
+            atom("ok")
+        }
+        ("application", "get_env", [app, name, default @ ..]) => {
+            let all = ENVIRONMENT.lock();
+            match all.iter().find(|(its_app, its_name, _)| (its_app, its_name) == (app, name)) {
+                Some((_, _, value)) if default.is_empty() => pair(atom("ok"), value.clone()),
+                Some((_, _, value)) => value.clone(),
+                None => default.first().cloned().unwrap_or_else(|| atom("undefined")),
+            }
+        }
+        ("sys", "get_state", _) => atom("ok"),
+        // The origin formats, as for all nodes: the request names the function that does it.
+        ("io", "format" | "fwrite", [format]) => return Some(Ok(print(node, format.clone(), Term::List(Vec::new())))),
+        ("io", "format" | "fwrite", [format, Term::List(values)] | [_, format, Term::List(values)]) => {
+            return Some(Ok(print(node, format.clone(), Term::List(values.clone()))));
+        }
+        _ => return None,
+    }))
+}
+
+fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
+    node.otp.as_ref()?.cluster.get()
+}
+
+/// Makes the node a part of a cluster after its start.
+fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
+    let Some(otp) = node.otp.as_ref().filter(|otp| otp.cluster.get().is_none()) else {
+        return Err("it is distributed already".to_owned());
+    };
+    let joined = super::cluster::join(&full_name(name, is_long, None)?, &otp.settings)?;
+    let pid = Term::Pid(joined.process().pid().clone());
+    // Two calls at once would have used the same name, so one of them has failed.
+    let _ = otp.cluster.set(joined);
+    Ok(pid)
+}
+
+fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
+    let Some(otp) = &node.otp else { return atom("ok") };
+    // What the node has printed itself comes first.
+    otp.console.print(&node.out);
+    let request =
+        vec![atom("put_chars"), atom("unicode"), atom("io_lib"), atom("format"), Term::List(vec![format, values])];
+    let answer = otp.console.request(&node.out, &Term::Tuple(request));
+    node.out.flush();
+    let answer = threads::block_on(answer).unwrap_or_default();
+    Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
+}
+
+/// Ends the node: at once, or after its stop hooks, while the caller gets its answer.
+fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
+    if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
+        halt::halt(status);
+    }
+    atom("ok")
+}
+
+/// A module, a function and encoded arguments.
+type Applied = (String, String, Vec<u8>);
+
+/// What `erlang:apply` is to call. The error is a function that only Erlang runs.
+pub(super) fn applied(function: &Function<'_>, arguments: &[u8]) -> Option<Result<Applied, Raised>> {
+    let Function::Named { module: "erlang", name: "apply", .. } = function else { return None };
+    let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
+    let (module, name, list) = match &args[..] {
+        [Term::Atom(module), Term::Atom(name), list] => (module.as_str().to_owned(), name.as_str().to_owned(), list),
+        [Term::Function(fun), list] => match exported(fun) {
+            Some((module, name)) => (module, name, list),
+            None => {
+                let reason = pair(atom("badfun"), Term::Function(fun.clone()));
+                return Some(Err(exception::error(reason, function, arguments)));
+            }
+        },
+        _ => return None,
+    };
+    let mut arguments = Vec::new();
+    list.append(&mut arguments);
+    Some(Ok((module, name, arguments)))
+}
+
+/// The module and the name of `fun M:F/A`. Other functions have code that only Erlang runs.
+fn exported(fun: &[u8]) -> Option<(String, String)> {
+    let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
+    Some((reader.atom().ok()?.into_owned(), reader.atom().ok()?.into_owned()))
+}

@@ -1,0 +1,111 @@
+//! The exceptions that an Erlang caller receives: a panic, a function that does not exist, or what a function raises itself.
+
+use serde::Serialize;
+
+use crate::diag::error::Class;
+use crate::diag::panic::RemotePanic;
+use crate::protocol::wire::message::{Function, Refusal};
+use crate::term::reader::{Reader, Token};
+use crate::term::{Atom, Term};
+
+/// What [`raise`] carries to the caller.
+pub(super) struct Raise {
+    class: Class,
+    reason: Term,
+}
+
+/// Raises an exception in the Erlang caller of this function, as `throw`, `error` and `exit` do there.
+///
+/// In a caller of Rust, it is a panic.
+///
+/// ```no_run
+/// use peer::erlang::{Atom, Class, raise};
+/// #[peer::remote]
+/// fn account(number: u32) -> String {
+///     if number == 0 { raise(Class::Throw, &(Atom::new("no_account"), number)) }
+///     format!("account {number}")
+/// }
+/// ```
+pub fn raise(class: Class, reason: &impl Serialize) -> ! {
+    let reason = Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
+    // Without the panic hook: the caller handles it.
+    std::panic::resume_unwind(Box::new(Raise { class, reason }))
+}
+
+/// A class, and the encoded `{Reason, Stack}`.
+pub(super) type Raised = (&'static str, Vec<u8>);
+
+fn encoded(class: Class, reason: Term, stack: Vec<Term>) -> Raised {
+    let mut payload = Vec::new();
+    Term::Tuple(vec![reason, Term::List(stack)]).append(&mut payload);
+    (class.name(), payload)
+}
+
+fn atom(name: impl Into<String>) -> Term {
+    Term::Atom(Atom::new(name.into()))
+}
+
+/// A frame of a stack: module, function, its arity or its arguments, and the place.
+fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
+    let (module, name) = match function {
+        Function::Named { module, name, .. } => (*module, *name),
+        Function::Typed(name) => ("", *name),
+    };
+    Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
+}
+
+/// How many arguments there are.
+pub(super) fn arity(arguments: &[u8]) -> usize {
+    match Reader::new(arguments).next() {
+        Ok(Token::List(items)) => items,
+        Ok(Token::Text(bytes)) => bytes.len(),
+        _ => 0,
+    }
+}
+
+fn counted(arguments: &[u8]) -> Term {
+    Term::Integer(i64::try_from(arity(arguments)).unwrap_or_default())
+}
+
+impl Raise {
+    pub(super) fn encoded(self, function: &Function<'_>, arguments: &[u8]) -> Raised {
+        encoded(self.class, self.reason, vec![frame(function, counted(arguments), Vec::new())])
+    }
+}
+
+/// The exception for a panic: `{rust_panic, Message}`, with its place.
+pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
+    let mut place = panic.location().rsplitn(3, ':').skip(1);
+    let (line, file) = (place.next().and_then(|line| line.parse().ok()), place.next());
+    let place = match (file, line) {
+        (Some(file), Some(line)) => {
+            let file = file.chars().map(|char| Term::Integer(u32::from(char).into())).collect();
+            [("file", Term::List(file)), ("line", Term::Integer(line))]
+                .map(|(name, value)| Term::Tuple(vec![atom(name), value]))
+                .into()
+        }
+        _ => Vec::new(),
+    };
+    let reason = Term::Tuple(vec![atom("rust_panic"), Term::Binary(panic.message().as_bytes().to_vec())]);
+    encoded(Class::Error, reason, vec![frame(function, counted(arguments), place)])
+}
+
+/// The exception of `erlang:throw`, `erlang:exit` and `erlang:error`.
+pub(super) fn raised(class: &str, reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
+    encoded(Class::of(class), reason, vec![frame(function, counted(arguments), Vec::new())])
+}
+
+pub(super) fn error(reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
+    encoded(Class::Error, reason, vec![frame(function, counted(arguments), Vec::new())])
+}
+
+/// The exception for a call that has no result: `undef` and `badarg` as in Erlang, otherwise the text.
+pub(super) fn refused(refusal: Refusal, text: &str, function: &Function<'_>, arguments: &[u8]) -> Raised {
+    let reason = match refusal {
+        Refusal::Undef => atom("undef"),
+        Refusal::BadArg => atom("badarg"),
+        _ => Term::Tuple(vec![atom("peer"), Term::Binary(text.as_bytes().to_vec())]),
+    };
+    let arguments = Term::decode(arguments).unwrap_or_else(|_| counted(arguments));
+    encoded(Class::Error, reason, vec![frame(function, arguments, Vec::new())])
+}

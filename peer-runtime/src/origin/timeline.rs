@@ -1,0 +1,88 @@
+//! What a peer did for its origin. Only the page of a failed test shows it, so a test that passes formats nothing.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use super::pending_calls::QUESTION;
+use crate::util::mutex::Mutex;
+
+/// How many activities of a peer are kept, the newest ones.
+const KEPT: usize = 2_000;
+
+#[derive(Default)]
+pub(super) struct History {
+    newest: Mutex<VecDeque<Activity>>,
+    /// Whether the peer may be running a function that no call waits for.
+    pub(super) has_cast: AtomicBool,
+}
+
+/// Something that a peer did, and for how long.
+#[derive(Clone, Debug)]
+pub(crate) struct Activity {
+    pub(super) kind: ActivityKind,
+    pub(super) name: Arc<str>,
+    pub(crate) since: Instant,
+    pub(crate) took: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ActivityKind {
+    Boot,
+    Call,
+    Cast,
+    Barrier,
+    /// The end of the peer; the name is the reason.
+    End,
+    /// The end of an earlier process of the peer, which crashed.
+    Crash,
+}
+
+impl History {
+    /// Adds what began at `since` and ends now.
+    pub(super) fn add(&self, kind: ActivityKind, name: Arc<str>, since: Instant) {
+        if &*name == QUESTION {
+            return;
+        }
+        if matches!(kind, ActivityKind::Cast) {
+            self.has_cast.store(true, Ordering::Relaxed);
+        }
+        let mut all = self.newest.lock();
+        if all.len() == KEPT {
+            all.pop_front();
+        }
+        // The origin may learn of an end only after the test has failed.
+        let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
+        all.push_back(Activity { kind, name, since, took });
+    }
+
+    /// Adds what the process before a restart did.
+    pub(super) fn inherit(&self, old: &Self, has_crashed: bool) {
+        let mut old = old.all();
+        if let Some(end) = old.iter_mut().rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End)) {
+            end.kind = ActivityKind::Crash;
+        }
+        let mut all = self.newest.lock();
+        old.into_iter().rev().take(KEPT - all.len()).for_each(|activity| all.push_front(activity));
+    }
+
+    pub(super) fn all(&self) -> Vec<Activity> {
+        self.newest.lock().iter().cloned().collect()
+    }
+}
+
+impl fmt::Display for Activity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kind, name, .. } = self;
+        match kind {
+            ActivityKind::Boot => f.write_str("booted"),
+            ActivityKind::Call => write!(f, "call `{name}`"),
+            ActivityKind::Cast => write!(f, "cast `{name}`"),
+            ActivityKind::Barrier => write!(f, "barrier `{name}`"),
+            ActivityKind::Crash => write!(f, "crashed: {name}"),
+            ActivityKind::End => write!(f, "down: {name}"),
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! The last words of a node that crashes.
+//!
+//! It writes where it is, and waits until its origin has copied its stack. Then it dies as usual. If the server has
+//! closed the descriptor for that, it dies at once: the origin gets the exit status from the keeper in any case.
+//!
+//! In a node that has no `main`, this also reports stack overflows. The standard library installs its own handler when it
+//! calls `main`. A node that serves before `main` would die of SIGSEGV without a message.
+
+use std::cell::{Cell, RefCell};
+use std::ffi::{c_int, c_void};
+use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
+use std::time::Duration;
+
+use crate::os::crash_notice::CrashNotice;
+use crate::util::timeouts::LOOK_AT_CRASH;
+
+/// In a node that crashes: until it announces that again.
+const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
+
+/// The size of the handler's stack, in addition to what the kernel stores there. The handler calls only `write` and the
+/// like.
+const HANDLER_STACK: usize = 16 << 10;
+/// How far below the lowest mapped address a large frame may reach.
+const GUARD: usize = 64 << 10;
+
+thread_local! {
+    /// The lowest address of this thread's stack; 0 where it is not known.
+    static STACK_LOW: Cell<usize> = const { Cell::new(0) };
+    static STACK: RefCell<Option<HandlerStack>> = const { RefCell::new(None) };
+}
+
+static INSTALLED: AtomicBool = AtomicBool::new(false);
+
+/// Signals by which a process ends itself.
+pub(crate) const CRASH_SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
+
+/// The exit status of a process whose main panicked. Its output says where.
+const PANICKED: c_int = 101;
+
+/// The action for each of these signals before this handler was installed.
+static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] = [const { OnceLock::new() }; CRASH_SIGNALS.len()];
+
+/// The process at which the origin looks when it crashes: this one, and no child that it forks.
+static WATCHED: AtomicI32 = AtomicI32::new(0);
+/// A copy of the console, which a redirection of standard error does not affect, and its inode.
+static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
+/// 1 when the origin has copied the stack.
+static IS_SEEN: AtomicU32 = AtomicU32::new(0);
+/// The value of [`WATCHED`] while a thread waits for that.
+const ANNOUNCED: i32 = -1;
+
+/// Installs the handler for the first `count` signals.
+fn install(count: usize) {
+    for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
+        previous.get_or_init(|| {
+            // SAFETY: the actions are zeroed, which is valid for them, and the handler only does what a signal handler may
+            // do.
+            unsafe {
+                let (mut action, mut previous): (libc::sigaction, libc::sigaction) =
+                    (std::mem::zeroed(), std::mem::zeroed());
+                action.sa_sigaction = handle as *const () as usize;
+                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
+                libc::sigaction(*signal, &raw const action, &raw mut previous);
+                previous
+            }
+        });
+    }
+}
+
+/// Reports stack overflows of the threads that call [`watch_this_thread`] from now on.
+pub(crate) fn report_stack_overflow() {
+    INSTALLED.store(true, Ordering::Relaxed);
+    install(2);
+}
+
+/// Handles every signal that is a crash.
+#[cfg(feature = "erlang")]
+pub(crate) fn catch_crashes() {
+    install(CRASH_SIGNALS.len());
+}
+
+/// The stack of the handler on one thread, disabled when the thread ends.
+struct HandlerStack(Box<[u8]>);
+
+impl Drop for HandlerStack {
+    fn drop(&mut self) {
+        STACK_LOW.set(0);
+        let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.0.len() };
+        // SAFETY: this disables the stack that the box holds, before the box is freed.
+        unsafe { libc::sigaltstack(&raw const none, std::ptr::null_mut()) };
+    }
+}
+
+/// Gives the calling thread a stack for the handler, if the handler is installed.
+pub(crate) fn watch_this_thread() {
+    if !INSTALLED.load(Ordering::Relaxed) || STACK_LOW.get() != 0 {
+        return;
+    }
+    // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not provide.
+    let frame = unsafe { libc::getauxval(libc::AT_MINSIGSTKSZ) };
+    let size = HANDLER_STACK + usize::try_from(frame).unwrap_or_default();
+    let mut stack = HandlerStack(vec![0_u8; size].into_boxed_slice());
+    // SAFETY: the attributes are initialised by the first call, read, and destroyed; the handler's stack is stored in a
+    // thread local, which disables it before it is freed.
+    unsafe {
+        let mut attributes: libc::pthread_attr_t = std::mem::zeroed();
+        if libc::pthread_getattr_np(libc::pthread_self(), &raw mut attributes) != 0 {
+            return;
+        }
+        let (mut low, mut size) = (std::ptr::null_mut::<c_void>(), 0);
+        if libc::pthread_attr_getstack(&raw const attributes, &raw mut low, &raw mut size) == 0 {
+            let alternative = libc::stack_t { ss_sp: stack.0.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.0.len() };
+            libc::sigaltstack(&raw const alternative, std::ptr::null_mut());
+            STACK_LOW.set(low as usize);
+        }
+        libc::pthread_attr_destroy(&raw mut attributes);
+    }
+    STACK.set(Some(stack));
+}
+
+unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: the kernel passes a valid `info` and `context`; reading constant-initialised values, `write`, `sigaction`
+    // and `abort` are allowed in a handler.
+    unsafe {
+        let (address, low) = ((*info).si_addr() as usize, STACK_LOW.get());
+        let is_fault = matches!(signal, libc::SIGSEGV | libc::SIGBUS);
+        let overflows = is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
+        if overflows {
+            let text = b"\nthread has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
+            libc::write(2, text.as_ptr().cast(), text.len());
+        }
+        #[cfg(feature = "erlang")]
+        super::last_words::save(signal);
+        announce(registers(&*context.cast()));
+        if overflows {
+            libc::abort();
+        }
+        // Restores the previous action. When this returns, the same fault occurs again.
+        let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
+        if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
+            libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
+        }
+        if (*info).si_code <= 0 {
+            // `abort` or another process sent the signal, so no fault occurs again: raises the signal instead.
+            libc::raise(signal);
+        }
+    }
+}
+
+/// The registers of the caller, whose frame must live as long as they are used.
+#[inline(always)]
+pub(super) fn own_context() -> libc::ucontext_t {
+    // SAFETY: a context is zeroed, which is valid for it, before the C library fills it.
+    unsafe {
+        let mut context: libc::ucontext_t = std::mem::zeroed();
+        libc::getcontext(&raw mut context);
+        context
+    }
+}
+
+/// The registers at a signal, in the order of `Registers::at_fault`.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
+    [libc::REG_RIP, libc::REG_RSP, libc::REG_RBP].map(|register| {
+        let register = usize::try_from(register).unwrap_or_default();
+        context.uc_mcontext.gregs[register].cast_unsigned()
+    })
+}
+
+/// The registers at a signal, in the order of `Registers::at_fault`.
+#[cfg(target_arch = "aarch64")]
+pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
+    [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29]]
+}
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+pub(super) fn registers(_: &libc::ucontext_t) -> [u64; 3] {
+    [0; 3]
+}
+
+/// Has the origin look at this process, once, before the process ends. `registers` are those at the fault.
+fn announce(registers: [u64; 3]) {
+    let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
+    // SAFETY: takes nothing, and cannot fail.
+    let pid = unsafe { libc::getpid() };
+    let is_first = match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
+        Ok(_) => true,
+        // Another thread crashes, too. Without this wait, the process would end before the look.
+        Err(ANNOUNCED) => false,
+        Err(_) => return,
+    };
+    let line = CrashNotice { registers }.line();
+    let again = libc::timespec { tv_sec: 0, tv_nsec: ANNOUNCE_AGAIN.subsec_nanos().into() };
+    for _ in 0..LOOK_AT_CRASH.as_millis() / ANNOUNCE_AGAIN.as_millis() {
+        // SAFETY: the system calls get valid pointers, and are allowed in a handler.
+        unsafe {
+            if is_first {
+                // The origin may have read the last line in two parts, and missed it.
+                libc::write(console.as_raw_fd(), line.bytes().as_ptr().cast(), line.bytes().len());
+            }
+            libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAIT, 0, &raw const again);
+        }
+        if IS_SEEN.load(Ordering::Acquire) != 0 {
+            break;
+        }
+    }
+}
+
+/// Lets the process end: the origin has looked at it.
+pub(crate) fn crash_is_seen() {
+    IS_SEEN.store(1, Ordering::Release);
+    // SAFETY: the number lives as long as the process.
+    unsafe { libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAKE, i32::MAX) };
+}
+
+/// Has the origin look at this process when it crashes or exits with an error.
+pub(crate) fn announce_crashes(console: BorrowedFd<'static>) {
+    let inode = inode(&console);
+    CONSOLE.get_or_init(|| (console, inode));
+    install(CRASH_SIGNALS.len());
+    WATCHED.store(std::process::id().cast_signed(), Ordering::Relaxed);
+    super::at_exit_with(announce_exit);
+}
+
+/// The process ends on purpose, so it does not announce that.
+pub(crate) fn expect_exit() {
+    WATCHED.store(0, Ordering::Relaxed);
+}
+
+/// Whether the place of the `exit` call explains this status.
+pub(crate) fn has_exit_site(status: c_int) -> bool {
+    status != 0 && status != PANICKED
+}
+
+fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
+    Some(rustix::fs::fstat(fd).ok()?.st_ino)
+}
+
+extern "C" fn announce_exit(status: c_int, _: *mut c_void) {
+    if has_exit_site(status) {
+        announce(registers(&own_context()));
+    }
+}

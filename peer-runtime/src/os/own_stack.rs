@@ -1,0 +1,120 @@
+//! Copies the stacks of threads of this process. It cannot trace itself, so a signal makes each thread copy its own.
+
+use std::fs::File;
+use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::fs::FileExt;
+use std::ptr;
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
+
+use libc::{c_int, c_void};
+
+use super::crash;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::Deadline;
+
+/// The most that is copied, in bytes.
+const STACK: usize = 256 << 10;
+
+/// What the thread writes.
+struct Copy {
+    registers: [u64; 3],
+    futex: Option<u64>,
+    stack: Vec<u8>,
+    /// `/proc/self/mem`: a read stops at memory that is not mapped, where a copy would crash.
+    memory: RawFd,
+    is_done: AtomicBool,
+}
+
+/// Held for the time of a request.
+static TURN: Mutex<()> = Mutex::new(());
+/// The thread that copies its stack. The signal of an earlier request may come late.
+static TID: AtomicU32 = AtomicU32::new(0);
+/// Taken by that thread.
+static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
+
+/// Returns the registers of a thread, the futex for which it waits, and its stack from the stack pointer on. Returns
+/// `None` if it does not do that until the deadline, because it has ended or blocks the signal.
+pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<([u64; 3], Option<u64>, Vec<u8>)> {
+    let memory = File::open("/proc/self/mem").ok()?;
+    let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
+    let copy = Copy { registers: [0; 3], futex: None, stack: vec![0; STACK], memory: descriptor, is_done };
+    let _turn = TURN.lock();
+    let copy = Box::into_raw(Box::new(copy));
+    TID.store(tid, Ordering::Release);
+    REQUEST.store(copy, Ordering::Release);
+    // SAFETY: the action is zeroed, which is valid for it, and its handler only does what a signal handler may do. The
+    // signal goes to a thread of this process. `copy` is shared until `is_done`, or until it is taken back.
+    unsafe {
+        let signal = libc::SIGRTMAX() - 3;
+        let mut action: libc::sigaction = std::mem::zeroed();
+        action.sa_sigaction = handle as *const () as usize;
+        action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
+        libc::sigaction(signal, &raw const action, ptr::null_mut());
+        let is_sent = libc::syscall(libc::SYS_tgkill, libc::getpid(), tid, signal) == 0;
+        while !(*copy).is_done.load(Ordering::Acquire) {
+            if !is_sent || deadline.left().is_zero() {
+                if REQUEST.swap(ptr::null_mut(), Ordering::AcqRel).is_null() {
+                    // The thread is copying.
+                    continue;
+                }
+                drop(Box::from_raw(copy));
+                return None;
+            }
+            std::thread::yield_now();
+        }
+        let Copy { registers, futex, stack, .. } = *Box::from_raw(copy);
+        Some((registers, futex, stack))
+    }
+}
+
+/// Returns the registers and the stack of the calling thread.
+#[inline(never)]
+pub(crate) fn copy_own_stack() -> Option<([u64; 3], Vec<u8>)> {
+    let (memory, mut stack) = (File::open("/proc/self/mem").ok()?, vec![0; STACK]);
+    let registers = crash::registers(&crash::own_context());
+    let size = memory.read_at(&mut stack, registers[1]).ok()?;
+    stack.truncate(size);
+    Some((registers, stack))
+}
+
+unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: the kernel passes a valid context. A request lives until `is_done`. `pread` is allowed in a handler, and
+    // `errno` is restored for the code that the signal has interrupted.
+    unsafe {
+        if TID.load(Ordering::Acquire) != thread_id() {
+            return;
+        }
+        // No reference to all of it: the other thread reads `is_done` meanwhile.
+        let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
+        if !copy.is_null() {
+            let errno = *libc::__errno_location();
+            let registers = crash::registers(&*context.cast());
+            ((*copy).registers, (*copy).futex) = (registers, futex(&*context.cast()));
+            let (stack, start) = (&mut (*copy).stack, libc::off_t::try_from(registers[1]).unwrap_or_default());
+            let read = libc::pread((*copy).memory, stack.as_mut_ptr().cast(), stack.len(), start);
+            // This frees nothing: the capacity stays.
+            stack.truncate(usize::try_from(read).unwrap_or_default());
+            *libc::__errno_location() = errno;
+            (*copy).is_done.store(true, Ordering::Release);
+        }
+    }
+}
+
+/// The futex for which the thread waited when the signal came.
+#[cfg(target_arch = "x86_64")]
+fn futex(context: &libc::ucontext_t) -> Option<u64> {
+    let register = |number: c_int| context.uc_mcontext.gregs[usize::try_from(number).unwrap_or_default()];
+    // The kernel has prepared the system call to start again.
+    (register(libc::REG_RAX) == libc::SYS_futex).then(|| register(libc::REG_RDI).cast_unsigned())
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn futex(_: &libc::ucontext_t) -> Option<u64> {
+    None
+}
+
+/// The number of the calling thread.
+pub(crate) fn thread_id() -> u32 {
+    // SAFETY: takes nothing, and cannot fail.
+    unsafe { libc::gettid() }.unsigned_abs()
+}

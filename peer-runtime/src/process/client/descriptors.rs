@@ -1,0 +1,62 @@
+//! The descriptors of a new process, and this side's ends of its pipes.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
+
+use super::request::{Output, SpawnRequest, not_entered};
+use crate::protocol::wire::keeper::DESCRIPTORS;
+use crate::util::name;
+
+/// The origin's ends of standard input, of the frames and of the console.
+type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
+
+/// Makes the descriptors of the new process, its directory first, and this side's ends.
+pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
+    let mut options = File::options();
+    options.read(true).custom_flags(libc::O_PATH | libc::O_DIRECTORY);
+    let directory = match &request.current_dir {
+        None => options.open(".")?,
+        Some(path) => options.open(path).map_err(|error| {
+            // A lack of descriptors is not an error of the directory.
+            if name::is_short(&error) { error } else { not_entered(&error) }
+        })?,
+    };
+    let (stdin_read, stdin) = pipe()?;
+    let (mut frames, mut console) = (None, None);
+    let (out, err) = match request.output {
+        Output::Inherited => (copy(rustix::stdio::stdout())?, copy(rustix::stdio::stderr())?),
+        Output::Separate => {
+            let (read, out) = pipe()?;
+            frames = Some(read);
+            let (read, err) = pipe()?;
+            console = Some(read);
+            (out, err)
+        }
+        Output::Console => {
+            let (read, out) = pipe()?;
+            console = Some(read);
+            let err = out.try_clone()?;
+            (out, err)
+        }
+    };
+    for fd in [Some(&stdin), frames.as_ref(), console.as_ref()].into_iter().flatten() {
+        rustix::io::ioctl_fionbio(fd, true)?;
+    }
+    Ok(([directory.into(), stdin_read, out, err], (stdin, frames, console)))
+}
+
+/// Copies a standard descriptor of this process; opens `/dev/null` if it is closed.
+fn copy(fd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
+    match rustix::io::fcntl_dupfd_cloexec(fd, 3) {
+        Err(rustix::io::Errno::BADF) => Ok(File::options().write(true).open("/dev/null")?.into()),
+        copied => Ok(copied?),
+    }
+}
+
+/// The reading and the writing end of a pipe.
+fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    let (read, write) = io::pipe()?;
+    Ok((OwnedFd::from(read), OwnedFd::from(write)))
+}

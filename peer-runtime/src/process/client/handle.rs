@@ -1,0 +1,257 @@
+//! The handle to a process that the keeper spawned.
+
+use std::fmt;
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use rustix::io::Errno;
+use tokio::sync::{oneshot, watch};
+
+use super::crash_watch::CrashWatch;
+use super::memory;
+use crate::api::ip::HostAddress;
+use crate::api::options::Signal;
+use crate::diag::reason::Reason;
+use crate::os::crash_notice::CrashReport;
+use crate::os::process_tag::ProcessTag;
+use crate::os::tree::{self, Seen};
+use crate::protocol::wire::keeper::{Exit, LeakedProcess, ProcessEvent, ProcessRequest};
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
+
+/// What supervises processes: the keeper on this machine, or that of another host.
+pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
+    /// Has no effect if the keeper is gone: its processes are ending anyway.
+    fn request(&self, tag: ProcessTag, request: ProcessRequest);
+
+    /// The error if it does not answer in time.
+    fn silent(&self) -> io::Error;
+
+    /// Whether it is on this machine.
+    fn is_here(&self) -> bool;
+
+    /// The address of its host, unless it is on this machine.
+    fn address(&self) -> Option<HostAddress> {
+        None
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    tag: ProcessTag,
+    pub(crate) pid: u32,
+    keeper: Arc<dyn ProcessKeeper>,
+    /// Whether the origin has requested to kill it.
+    is_to_end: AtomicBool,
+    exit: watch::Sender<Option<Reason>>,
+    keeper_error: OnceLock<String>,
+    /// Set if this process traces it.
+    crash_watch: OnceLock<CrashWatch>,
+    /// On another host: where it crashed.
+    far_crash: OnceLock<CrashReport>,
+    /// How many processes the kernel had killed for lack of memory, when this one was spawned.
+    killed_before: u64,
+    /// On another host: whether the kernel there has killed this one for that.
+    ran_out_of_memory: AtomicBool,
+    /// The processes that it leaked, set when all its descendants have ended.
+    gone: watch::Sender<Option<Vec<LeakedProcess>>>,
+    /// The number of the latest pause or resume. One runs at a time, and ignores a late answer to an earlier one.
+    turn: tokio::sync::Mutex<u32>,
+    pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
+}
+
+impl Process {
+    pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
+        let (exit, gone) = (watch::channel(None).0, watch::channel(None).0);
+        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) = Default::default();
+        let killed_before = if keeper.is_here() { memory::killed() } else { 0 };
+        Self {
+            tag,
+            pid,
+            keeper,
+            is_to_end,
+            exit,
+            keeper_error,
+            crash_watch,
+            far_crash,
+            killed_before,
+            ran_out_of_memory,
+            gone,
+            turn,
+            pausing,
+        }
+    }
+
+    /// Whether it runs on this machine, so that its pid means something here.
+    pub(crate) fn is_here(&self) -> bool {
+        self.keeper.is_here()
+    }
+
+    pub(crate) fn host_address(&self) -> Option<HostAddress> {
+        self.keeper.address()
+    }
+
+    /// Whether the process itself has ended. Its descendants may still run.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.exit.borrow().is_some()
+    }
+
+    /// Whether the process itself is ending or has ended. Asks the kernel, which knows before the keeper does.
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.has_ended() || (self.is_here() && tree::is_exiting(self.pid))
+    }
+
+    /// Whether the kernel has killed processes for lack of memory since this one was spawned. Ask after its SIGKILL.
+    pub(crate) fn ran_out_of_memory(&self) -> bool {
+        match self.is_here() {
+            true => memory::has_run_out(self.killed_before),
+            false => self.ran_out_of_memory.load(Ordering::Acquire),
+        }
+    }
+
+    /// Records what its host reports about that.
+    pub(crate) fn host_ran_out_of_memory(&self) {
+        self.ran_out_of_memory.store(true, Ordering::Release);
+    }
+
+    /// The error of its keeper, if the process ended because the keeper failed.
+    pub(crate) fn keeper_error(&self) -> Option<&str> {
+        self.keeper_error.get().map(String::as_str)
+    }
+
+    /// Traces a process that the keeper holds, if the kernel allows that, and continues it.
+    pub(super) fn watch_and_release(&self) {
+        if let Some(watch) = CrashWatch::begin(self.pid) {
+            self.crash_watch.get_or_init(|| watch);
+        }
+        self.keeper.request(self.tag, ProcessRequest::Release);
+    }
+
+    pub(crate) fn is_traced(&self) -> bool {
+        self.crash_watch.get().is_some()
+    }
+
+    /// The signal of a crash whose handler is running.
+    pub(crate) fn handled_signal(&self) -> Option<i32> {
+        self.crash_watch.get()?.handled_signal()
+    }
+
+    /// Whether it has crashed, and has not begun to exit.
+    pub(crate) fn is_crashing(&self) -> bool {
+        self.crash_watch.get().is_some_and(CrashWatch::is_crashing)
+            || (self.is_here() && tree::is_dumping_core(self.pid))
+    }
+
+    /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).
+    pub(crate) async fn crash_report(&self, reason: &Reason) -> Option<CrashReport> {
+        match self.crash_watch.get() {
+            Some(watch) => watch.report(reason).await,
+            None => self.far_crash.get().cloned(),
+        }
+    }
+
+    /// Records what its host reports about that.
+    pub(crate) fn crashed_on_host(&self, report: CrashReport) {
+        self.far_crash.get_or_init(|| report);
+    }
+
+    /// Whether a signal has stopped it.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.crash_watch.get().is_some_and(CrashWatch::is_stopped)
+            || self.is_here() && Seen::read(self.pid).is_some_and(|process| process.is_stopped())
+    }
+
+    /// Whether the origin has requested to kill it.
+    pub(crate) fn is_to_end(&self) -> bool {
+        self.is_to_end.load(Ordering::Acquire)
+    }
+
+    pub(crate) async fn ended(&self) -> Reason {
+        let exit = self.exit.subscribe().wait_for(Option::is_some).await.ok().and_then(|exit| exit.clone());
+        exit.unwrap_or(Reason::ConnectionClosed)
+    }
+
+    /// The exit status; `None` if the process has not ended, or if the status is unknown.
+    pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
+        match *self.exit.borrow() {
+            Some(Reason::Exited(status)) => Some(ExitStatus::from_raw(status << 8)),
+            Some(Reason::Killed(signal)) => Some(ExitStatus::from_raw(signal)),
+            _ => None,
+        }
+    }
+
+    /// Waits until all its descendants have ended, too. Returns the processes that it leaked.
+    pub(crate) async fn gone(&self) -> Vec<LeakedProcess> {
+        let gone = self.gone.subscribe().wait_for(Option::is_some).await.ok().and_then(|leaked| leaked.clone());
+        gone.unwrap_or_default()
+    }
+
+    pub(crate) fn kill(&self) {
+        self.is_to_end.store(true, Ordering::Release);
+        self.keeper.request(self.tag, ProcessRequest::Kill);
+    }
+
+    /// Sends `signal` to one process: this one, or `pid` below it.
+    pub(crate) fn signal(&self, pid: u32, signal: Signal) {
+        self.keeper.request(self.tag, ProcessRequest::Signal { pid, signal });
+    }
+
+    /// Stops the process and all its descendants, and waits until all are stopped.
+    pub(crate) async fn pause(&self) -> io::Result<()> {
+        self.stop_or_continue(|turn| ProcessRequest::Pause { turn }).await
+    }
+
+    /// Continues what [`pause`](Self::pause) stopped.
+    pub(crate) async fn resume(&self) -> io::Result<()> {
+        self.stop_or_continue(|turn| ProcessRequest::Resume { turn }).await
+    }
+
+    async fn stop_or_continue(&self, request: impl FnOnce(u32) -> ProcessRequest) -> io::Result<()> {
+        let mut turn = self.turn.lock().await;
+        *turn = turn.wrapping_add(1);
+        let (sender, answer) = oneshot::channel();
+        *self.pausing.lock() = Some((*turn, sender));
+        self.keeper.request(self.tag, request(*turn));
+        tokio::select! {
+            answer = answer => match answer {
+                Ok(Some(errno)) => Err(io::Error::from_raw_os_error(errno)),
+                _ => Ok(()),
+            },
+            _ = self.ended() => Err(Errno::SRCH.into()),
+            () = Deadline::after(KEEPER_ANSWER).passed() => Err(self.keeper.silent()),
+        }
+    }
+
+    /// Records an event that the keeper reports.
+    pub(crate) fn happened(&self, event: ProcessEvent) {
+        match event {
+            ProcessEvent::Exited(exit) => drop(self.exit.send_replace(Some(match exit {
+                Exit::Status(status) => Reason::Exited(status),
+                Exit::Signal(signal) => Reason::Killed(signal),
+            }))),
+            ProcessEvent::Gone { leaked } => drop(self.gone.send_replace(Some(leaked))),
+            ProcessEvent::KeeperFailed(why) => {
+                self.keeper_error.get_or_init(|| why);
+                self.lost(Reason::KeeperLost);
+            }
+            ProcessEvent::Paused { turn, errno } => {
+                if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
+                    // The caller may have given up.
+                    let _ = sender.send(errno);
+                }
+            }
+        }
+    }
+
+    /// Records that its keeper was lost, for this reason, and that nothing more will be reported about it.
+    pub(crate) fn lost(&self, reason: Reason) {
+        self.exit.send_if_modified(|exit| {
+            let is_new = exit.is_none();
+            exit.get_or_insert(reason);
+            is_new
+        });
+    }
+}

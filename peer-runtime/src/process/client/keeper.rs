@@ -1,0 +1,296 @@
+//! The origin's side of its keeper, which starts with the first peer: requests, events, and the loss of the keeper.
+
+use std::collections::HashMap;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use rustix::net::{AddressFamily, SocketFlags, SocketType};
+use tokio::sync::{oneshot, watch};
+
+use super::handle::Process;
+use super::keeper_socket::{KeeperSocket, Outgoing};
+use super::request::{OWN, spawn_error};
+use crate::diag::reason::Reason;
+use crate::os::loader;
+use crate::os::process_tag::{self, ProcessTag};
+use crate::os::tree::{Roots, Search, SubtreeKill};
+use crate::protocol::wire::frame::Stream;
+use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::name;
+use crate::util::threads;
+
+/// Test runners that do not end their tests when they are killed.
+const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];
+
+/// The runner that this process must not outlive.
+static RUNNER: OnceLock<u32> = OnceLock::new();
+
+/// Records the parent of this test executable if it is a test runner. The keeper kills this process when that runner
+/// ends. Runs before main.
+pub(crate) fn run_by(parent: u32) {
+    let name = std::fs::read_to_string(format!("/proc/{parent}/comm")).unwrap_or_default();
+    if RUNNERS.contains(&name.trim_end()) {
+        let _ = RUNNER.set(parent); // Called once, before main.
+    }
+}
+
+/// The test runner that started this test executable, if it is known.
+#[cfg(feature = "harness")]
+pub(crate) fn runner() -> Option<u32> {
+    RUNNER.get().copied()
+}
+
+/// Set when an interrupt ends this process in order.
+static INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
+/// Reports to the keeper that an interrupt is ending this process in order, and may have ended the runner above it.
+pub(crate) fn interrupted() {
+    INTERRUPTED.store(true, Ordering::SeqCst);
+    let current = CURRENT.lock().clone();
+    if let Some(keeper) = current {
+        keeper.socket.request(&ToKeeper::Interrupted);
+    }
+}
+
+type Answer = oneshot::Sender<io::Result<Arc<Process>>>;
+
+#[derive(Debug)]
+enum Entry {
+    Requested(Answer),
+    Running(Arc<Process>),
+}
+
+#[derive(Debug)]
+pub(super) struct Keeper {
+    pub(super) socket: Arc<KeeperSocket>,
+    /// Set until the keeper is reaped.
+    process: Mutex<Option<Child>>,
+    /// `None` once the keeper is lost.
+    entries: Mutex<Option<HashMap<ProcessTag, Entry>>>,
+    lost: watch::Sender<bool>,
+    /// The message in which the keeper says why it cannot work.
+    unable: OnceLock<String>,
+}
+
+/// The current keeper; a new one replaces a lost one.
+static CURRENT: Mutex<Option<Arc<Keeper>>> = Mutex::new(None);
+
+impl Keeper {
+    pub(super) fn current() -> io::Result<Arc<Self>> {
+        let mut current = CURRENT.lock();
+        if let Some(keeper) = current.as_ref().filter(|keeper| keeper.entries.lock().is_some()) {
+            return Ok(Arc::clone(keeper));
+        }
+        let keeper = Self::start()?;
+        *current = Some(Arc::clone(&keeper));
+        Ok(keeper)
+    }
+
+    fn start() -> io::Result<Arc<Self>> {
+        let (ours, theirs) =
+            rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+        rustix::io::ioctl_fionbio(&ours, true)?;
+        let child = Command::new(OWN)
+            .arg0(name::own_path())
+            .arg(KEEPER)
+            .envs(loader::variable())
+            .stdin(theirs)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .map_err(|error| no_keeper(format!("cannot start the keeper: {error}")))?;
+        let keeper = Arc::new(Self {
+            socket: Arc::new(KeeperSocket::new(ours, child.id())?),
+            process: Mutex::new(Some(child)),
+            entries: Mutex::new(Some(HashMap::new())),
+            lost: watch::channel(false).0,
+            unable: OnceLock::new(),
+        });
+        keeper.socket.request(&ToKeeper::Keep { origin: std::process::id(), runner: RUNNER.get().copied() });
+        if INTERRUPTED.load(Ordering::SeqCst) {
+            keeper.socket.request(&ToKeeper::Interrupted);
+        }
+        io_thread::spawn({
+            let keeper = Arc::clone(&keeper);
+            async move {
+                let refused = |tag, error| keeper.refused(tag, error);
+                let (inbound, outbound) = (keeper.receive(), keeper.socket.drive(refused));
+                tokio::select! {
+                    () = inbound => {}
+                    () = outbound => {}
+                }
+                keeper.lost();
+            }
+        });
+        Ok(keeper)
+    }
+
+    pub(super) async fn until_lost(&self) {
+        io_thread::is_set(&mut self.lost.subscribe()).await;
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        self.entries.lock().is_none()
+    }
+
+    fn lost_error(&self) -> io::Error {
+        no_keeper(match self.unable.get() {
+            Some(why) => format!("the keeper cannot work here: {why}"),
+            None => "the keeper was killed".to_owned(),
+        })
+    }
+
+    /// A tag that no process of this keeper has.
+    pub(super) fn free_tag(&self) -> ProcessTag {
+        let limit = rustix::process::getrlimit(rustix::process::Resource::Locks).maximum;
+        let entries = self.entries.lock();
+        loop {
+            let tag = process_tag::make(UnwrapErr(SysRng).random::<u64>(), limit);
+            if entries.as_ref().is_none_or(|entries| !entries.contains_key(&tag)) {
+                return tag;
+            }
+        }
+    }
+
+    /// Spawns a process, and returns it when it has executed its program.
+    pub(super) async fn spawn(
+        &self,
+        spawn: Spawn,
+        descriptors: [std::os::fd::OwnedFd; DESCRIPTORS],
+    ) -> io::Result<Arc<Process>> {
+        let (answer, spawned) = oneshot::channel();
+        let tag = spawn.tag;
+        let outgoing = Outgoing::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
+        match &mut *self.entries.lock() {
+            Some(entries) => entries.insert(tag, Entry::Requested(answer)),
+            None => return Err(self.lost_error()),
+        };
+        if let Err(error) = self.socket.send(outgoing) {
+            self.forget(tag);
+            return Err(error);
+        }
+        spawned.await.map_err(|_| self.lost_error())?
+    }
+
+    async fn receive(self: &Arc<Self>) {
+        let mut stream = Stream::frames(LIMIT);
+        while let Some(message) = self.socket.next(&mut stream).await {
+            match message {
+                FromKeeper::Spawned { tag, outcome: Ok(pid) } => self.spawned(tag, pid),
+                FromKeeper::Spawned { tag, outcome: Err(why) } => self.refused(tag, spawn_error(why)),
+                FromKeeper::Unable { why } => self.failed(why),
+                FromKeeper::Process { tag, event } => {
+                    let process = self.running(tag);
+                    if matches!(event, ProcessEvent::Gone { .. }) {
+                        self.forget(tag);
+                    }
+                    if let Some(process) = process {
+                        process.happened(event);
+                    }
+                }
+            }
+        }
+    }
+
+    fn failed(&self, why: String) {
+        let why = self.unable.get_or_init(|| why);
+        for entry in self.entries.lock().iter().flat_map(HashMap::values) {
+            if let Entry::Running(process) = entry
+                && !process.has_ended()
+            {
+                process.happened(ProcessEvent::KeeperFailed(why.clone()));
+            }
+        }
+    }
+
+    fn spawned(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
+        let process = Arc::new(Process::new(tag, pid, Arc::<KeeperSocket>::clone(&self.socket)));
+        let asked =
+            self.entries.lock().as_mut().and_then(|entries| entries.insert(tag, Entry::Running(Arc::clone(&process))));
+        if let Some(Entry::Requested(answer)) = asked
+            && let Err(Ok(process)) = answer.send(Ok(process))
+        {
+            // The caller has given up.
+            process.kill();
+        }
+    }
+
+    fn refused(&self, tag: ProcessTag, why: io::Error) {
+        if let Some(Entry::Requested(answer)) = self.forget(tag) {
+            // The caller may have given up.
+            let _ = answer.send(Err(why));
+        }
+    }
+
+    fn running(&self, tag: ProcessTag) -> Option<Arc<Process>> {
+        match self.entries.lock().as_ref()?.get(&tag)? {
+            Entry::Running(process) => Some(Arc::clone(process)),
+            Entry::Requested(_) => None,
+        }
+    }
+
+    fn forget(&self, tag: ProcessTag) -> Option<Entry> {
+        self.entries.lock().as_mut()?.remove(&tag)
+    }
+
+    /// Handles the loss of the keeper. The kernel has killed the keeper's children, and this kills their descendants.
+    fn lost(&self) {
+        // `None` if `end_keeper` has ended it.
+        let Some(mut keeper) = self.process.lock().take() else { return };
+        let entries = self.entries.lock().take().unwrap_or_default();
+        self.lost.send_replace(true);
+        // It may have spawned more processes than it reported.
+        let roots = Roots::Tags(entries.keys().copied().filter(|tag| *tag > process_tag::UNIQUE).collect());
+        let mut running = Vec::new();
+        for entry in entries.into_values() {
+            match entry {
+                Entry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // May have given up.
+                Entry::Running(process) => running.push(process),
+            }
+        }
+        for process in &running {
+            process.lost(Reason::KeeperLost);
+        }
+        let sweep = move || {
+            // Both fail if it has ended.
+            let _ = keeper.kill();
+            let _ = keeper.wait();
+            let search = Search::new();
+            SubtreeKill::new(None).finish(|| search.below(&roots));
+            for process in running {
+                process.happened(ProcessEvent::Gone { leaked: Vec::new() });
+            }
+        };
+        // On a thread of its own, since reading all of `/proc` takes a while. If no thread can be started, waiting
+        // callers time out.
+        drop(threads::spawn("peer-sweeper", sweep));
+    }
+}
+
+/// Makes the keeper end everything below it, and reaps the keeper: in many containers, process 1 reaps no orphans.
+///
+/// Runs last when this process ends in order. Later events of its peers are not reported.
+pub(crate) extern "C" fn end_keeper() {
+    // In a forked child, these may be locked for ever.
+    let current = CURRENT.try_lock().and_then(|current| current.clone());
+    let Some(keeper) = current else { return };
+    let Some(mut process) = keeper.process.try_lock().and_then(|mut process| process.take()) else { return };
+    // In a forked child, `try_wait` fails: the keeper is not its child.
+    if matches!(process.try_wait(), Ok(None)) && keeper.socket.finish().is_ok_and(|ended| ended) {
+        // It has ended, so this neither blocks nor fails.
+        let _ = process.wait();
+    }
+}
+
+/// An error about the keeper, of a kind that `execve` never returns.
+fn no_keeper(what: String) -> io::Error {
+    io::Error::new(io::ErrorKind::NotConnected, what)
+}

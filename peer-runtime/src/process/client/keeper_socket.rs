@@ -1,0 +1,180 @@
+//! The origin's end of the socket to its keeper.
+
+use std::collections::VecDeque;
+use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, OwnedFd};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, Shutdown, sendmsg};
+use rustix::process::PidfdFlags;
+use serde::Serialize;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::sync::Notify;
+
+use super::handle::ProcessKeeper;
+use crate::os;
+use crate::os::process_tag::ProcessTag;
+use crate::os::tree;
+use crate::protocol::wire::frame::{Item, Stream};
+use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
+use crate::protocol::wire::message;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, KEEPER_ANSWER, KILLED};
+
+impl ProcessKeeper for KeeperSocket {
+    fn request(&self, tag: ProcessTag, request: ProcessRequest) {
+        self.request(&ToKeeper::Process { tag, request });
+    }
+
+    fn silent(&self) -> io::Error {
+        self.silent()
+    }
+
+    fn is_here(&self) -> bool {
+        true
+    }
+}
+
+/// A frame to send, with the descriptors that go with its first byte.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    /// The tag of the process to spawn; `None` for a request without an answer.
+    tag: Option<ProcessTag>,
+    frame: Vec<u8>,
+    sent: usize,
+    descriptors: Vec<OwnedFd>,
+}
+
+impl Outgoing {
+    pub(super) fn new<M: Serialize>(
+        tag: Option<ProcessTag>,
+        message: &M,
+        descriptors: Vec<OwnedFd>,
+    ) -> io::Result<Self> {
+        let mut frame = Vec::new();
+        // The kernel would refuse arguments of this size, with the same error.
+        message::append(&mut frame, LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
+        Ok(Self { tag, frame, sent: 0, descriptors })
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct KeeperSocket {
+    keeper: u32,
+    socket: AsyncFd<OwnedFd>,
+    queue: Mutex<VecDeque<Outgoing>>,
+    queued: Notify,
+}
+
+impl KeeperSocket {
+    /// Takes a non-blocking socket. Call it on the I/O thread.
+    pub(super) fn new(socket: OwnedFd, keeper: u32) -> io::Result<Self> {
+        let socket = os::watch(socket, Interest::READABLE | Interest::WRITABLE)?;
+        Ok(Self { keeper, socket, queue: Mutex::default(), queued: Notify::new() })
+    }
+
+    /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children are ending anyway.
+    pub(super) fn request(&self, request: &ToKeeper) {
+        let _ = Outgoing::new(None, request, Vec::new()).and_then(|outgoing| self.send(outgoing));
+    }
+
+    /// Closes the sending side, so that the keeper ends. Waits for a limited time, and returns whether it has ended.
+    pub(super) fn finish(&self) -> io::Result<bool> {
+        let keeper = rustix::process::pidfd_open(tree::pid(self.keeper)?, PidfdFlags::empty())?;
+        rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
+        let limit = Timespec::try_from(KILLED).ok();
+        let ended = || poll(&mut [PollFd::new(&keeper, PollFlags::IN)], limit.as_ref());
+        Ok(rustix::io::retry_on_intr(ended)? == 1)
+    }
+
+    /// The error if the keeper does not answer in time.
+    pub(super) fn silent(&self) -> io::Error {
+        let limit = timeouts::display(KEEPER_ANSWER);
+        let text = format!("the keeper (os pid {}) has not answered for {limit}; is it stopped?", self.keeper);
+        io::Error::new(io::ErrorKind::TimedOut, text)
+    }
+
+    /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper is gone.
+    pub(super) fn send(&self, mut outgoing: Outgoing) -> io::Result<()> {
+        let mut queue = self.queue.lock();
+        if queue.is_empty() && self.write(&mut outgoing)? {
+            return Ok(());
+        }
+        queue.push_back(outgoing);
+        drop(queue);
+        self.queued.notify_one();
+        Ok(())
+    }
+
+    /// Writes as much as the kernel accepts. Returns whether the whole frame is written.
+    fn write(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
+        while outgoing.sent < outgoing.frame.len() {
+            let fds: Vec<_> = outgoing.descriptors.iter().map(AsFd::as_fd).collect();
+            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
+            let mut control = SendAncillaryBuffer::new(&mut space);
+            if !fds.is_empty() {
+                control.push(SendAncillaryMessage::ScmRights(&fds));
+            }
+            let rest = IoSlice::new(&outgoing.frame[outgoing.sent..]);
+            let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
+            match sendmsg(self.socket.get_ref(), &[rest], &mut control, flags) {
+                Ok(written) => {
+                    outgoing.sent += written;
+                    outgoing.descriptors.clear();
+                }
+                Err(Errno::INTR) => {}
+                Err(Errno::AGAIN) => return Ok(false),
+                // The keeper closed its end before it had read everything.
+                Err(Errno::CONNRESET) => return Err(Errno::PIPE.into()),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sends the queue until the keeper is gone. Passes errors of single frames, such as a lack of memory, to
+    /// `refused`.
+    pub(super) async fn drive(&self, refused: impl Fn(ProcessTag, io::Error)) {
+        loop {
+            self.queued.notified().await;
+            while !self.queue.lock().is_empty() {
+                let Ok(mut ready) = self.socket.writable().await else { return };
+                let mut queue = self.queue.lock();
+                let Some(first) = queue.front_mut() else { break };
+                match self.write(first) {
+                    Ok(true) => drop(queue.pop_front()),
+                    Ok(false) => ready.clear_ready(),
+                    // Half a frame cannot be taken back.
+                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => return,
+                    Err(error) => {
+                        let tag = queue.pop_front().and_then(|refused| refused.tag);
+                        drop(queue);
+                        if let Some(tag) = tag {
+                            refused(tag, error);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// The next message; `None` when the keeper is gone, or sends something invalid.
+    pub(super) async fn next(&self, stream: &mut Stream) -> Option<FromKeeper> {
+        loop {
+            if let Some(Item::Frame(frame)) = stream.next().ok()? {
+                return Some(message::decode(frame).ok()?.0);
+            }
+            let mut ready = self.socket.readable().await.ok()?;
+            match ready.try_io(|socket| Ok(rustix::io::read(socket, stream.spare())?)) {
+                Ok(Ok(0)) => return None,
+                Ok(Ok(bytes)) => stream.filled(bytes),
+                Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
+                Ok(Err(_)) => return None,
+                Err(_would_block) => {}
+            }
+        }
+    }
+}

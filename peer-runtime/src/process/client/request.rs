@@ -1,0 +1,99 @@
+//! Requests to spawn a process, and the errors of spawning.
+
+use std::collections::HashMap;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+use crate::api::options::EnvValue;
+use crate::os::loader;
+use crate::os::process_tag::ProcessTag;
+use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
+use crate::util::name;
+
+/// The file that this process runs, even if its path now leads to another file: a rebuild cannot mix versions.
+pub(crate) const OWN: &str = "/proc/self/exe";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Output {
+    /// Two pipes. A node sends frames on the first one, and console output on the second one.
+    Separate,
+    /// One pipe for both, so that the order of their output is kept.
+    Console,
+    /// The origin's own standard output and standard error.
+    Inherited,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct SpawnRequest {
+    pub(crate) program: PathBuf,
+    pub(crate) arg0: Option<OsString>,
+    pub(crate) args: Vec<OsString>,
+    pub(crate) env: Vec<(OsString, EnvValue)>,
+    pub(crate) current_dir: Option<PathBuf>,
+    pub(crate) output: Output,
+}
+
+impl SpawnRequest {
+    /// The value of a variable in the new process, if its parent has the value `inherited`.
+    pub(crate) fn variable(&self, name: &str, inherited: Option<OsString>) -> Option<OsString> {
+        match self.env.iter().rev().find(|(changed, _)| changed == name) {
+            Some((_, EnvValue::Set(value))) => Some(value.clone()),
+            Some((_, EnvValue::Remove)) => None,
+            None => inherited,
+        }
+    }
+
+    /// The message to the keeper, with the current environment of this process.
+    pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> Spawn {
+        let bytes = |word: &OsStr| word.as_bytes().to_vec();
+        let program = self.program.as_os_str();
+        let args = std::iter::once(self.arg0.as_deref().unwrap_or(program)).chain(self.args.iter().map(|arg| &**arg));
+        let own = std::env::vars_os().filter(|(name, _)| !self.env.iter().any(|(changed, _)| changed == name));
+        let mut env: Vec<Vec<u8>> =
+            own.map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes()].concat()).collect();
+        // If a name is set twice, the last value counts.
+        let mut set: HashMap<_, _> = HashMap::new();
+        for (name, value) in &self.env {
+            set.insert(name, value);
+        }
+        for (name, value) in set {
+            if let EnvValue::Set(value) = value {
+                env.push([name.as_bytes(), b"=", value.as_bytes()].concat());
+            }
+        }
+        if program == OWN
+            && let Some((name, folder)) = loader::variable()
+        {
+            let (prefix, path) =
+                (format!("{name}="), loader::library_path(folder, self.variable(name, std::env::var_os(name))));
+            env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
+            env.push([prefix.as_bytes(), path.as_bytes()].concat());
+        }
+        Spawn {
+            tag,
+            name: name.map(name::socket_name),
+            program: bytes(program),
+            args: args.map(bytes).collect(),
+            env,
+            directory_matters: self.current_dir.is_some(),
+            is_guard: false,
+            is_held: false,
+        }
+    }
+}
+
+/// The kernel's error. Says so if the process could not enter its directory.
+pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Error {
+    let error = io::Error::from_raw_os_error(errno);
+    match step {
+        Step::Name | Step::Fork | Step::Execute => error,
+        Step::Directory => not_entered(&error),
+    }
+}
+
+pub(super) fn not_entered(error: &io::Error) -> io::Error {
+    // `execve` never fails with this kind.
+    io::Error::new(io::ErrorKind::NotADirectory, format!("cannot enter its directory: {error}"))
+}

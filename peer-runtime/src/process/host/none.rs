@@ -1,0 +1,86 @@
+//! No other hosts: whatever asks for one fails, and says why.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::api::ip::HostAddress;
+use crate::api::options::StartOptions;
+use crate::diag::error::{HostFailure, HostFault};
+use crate::process::client::{self, SpawnRequest, Spawned};
+use crate::util::files::{CopiedFile, FetchedFile};
+
+#[derive(Debug)]
+pub(crate) enum HostConnection {}
+
+impl HostConnection {
+    pub(crate) fn host_address(&self) -> HostAddress {
+        match *self {}
+    }
+
+    pub(crate) fn host_name(&self) -> &str {
+        match *self {}
+    }
+
+    pub(crate) fn directory_for(&self, _: &Path) -> PathBuf {
+        match *self {}
+    }
+
+    pub(crate) async fn copy_files(&self, _: &[CopiedFile], _: &Path) -> Result<(), HostFailure> {
+        match *self {}
+    }
+
+    pub(crate) async fn spawn(self: &Arc<Self>, _: SpawnRequest, _: Option<&str>, _: bool) -> io::Result<Spawned> {
+        match **self {}
+    }
+
+    pub(crate) fn failure(&self, _: String, _: &io::Error) -> HostFailure {
+        match *self {}
+    }
+}
+
+/// The stay of a peer on another host: there is none.
+#[derive(Debug)]
+pub(crate) enum Stay {}
+
+impl Stay {
+    pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
+        match *self {}
+    }
+
+    pub(crate) fn of(_: &Arc<StartOptions>) -> Option<Self> {
+        None
+    }
+
+    pub(crate) fn has_own_dir(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) async fn try_leave(self) -> Result<(), String> {
+        match self {}
+    }
+
+    pub(crate) async fn leave(self) {
+        match self {}
+    }
+
+    pub(crate) fn clear(&self, _: &Path, _: bool) -> Option<PathBuf> {
+        match *self {}
+    }
+}
+
+pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+    let Some(host) = &options.on else { return Ok(None) };
+    let what = "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml";
+    let (host, launcher) = (format!("`{host}`"), host.program().to_string_lossy().into_owned());
+    Err(HostFailure { host, launcher, fault: HostFault::Other(what.to_owned()), said: String::new() })
+}
+
+pub(crate) async fn spawn_beside(_: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {
+    client::spawn(request, None).await
+}
+
+pub(crate) extern "C" fn leave_all() {}
+
+pub(crate) fn serve_if_asked(_: &[OsString]) {}

@@ -1,0 +1,164 @@
+//! The directory of a relay, which has those of the nodes on its host.
+
+use std::collections::HashSet;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::FlockOperation::NonBlockingLockExclusive;
+use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat};
+
+use crate::os;
+use crate::os::secure_dir;
+use crate::protocol::wire::relay::SPARE_DIRECTORY;
+use crate::resources;
+use crate::util::name;
+use crate::util::timeouts::Deadline;
+
+/// How often a relay marks its executable as used. `launch/host/start.sh` keeps a build ten times as long.
+const BUILD_TOUCHED: Duration = Duration::from_secs(60);
+/// How old the directory of a relay is before another one may remove it, if its relay no longer runs. Somebody may still
+/// look for the cause of a failure there.
+const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The beginning of its name.
+const PREFIX: &str = "peer-relay-";
+/// The file in it that is locked as long as its relay runs.
+const LOCK: &str = "lock";
+
+#[derive(Debug)]
+pub(super) struct Directory {
+    path: PathBuf,
+    /// The directories in it that stay.
+    kept: HashSet<OsString>,
+    /// Whether the origin has ended in order. Otherwise it may be looking for the cause in these files.
+    in_order: bool,
+    /// The directory for programs, if this one cannot execute them.
+    programs: Option<Box<Self>>,
+    _lock: File,
+}
+
+impl Directory {
+    pub(super) fn make() -> io::Result<Self> {
+        let temporary = std::env::temp_dir();
+        // An image from scratch has none.
+        let _ = fs::create_dir(&temporary);
+        let mut made = Self::make_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
+            None => Self::make_in(Path::new(SPARE_DIRECTORY)).map_err(|_| error),
+            Some(_) => Err(error),
+        })?;
+        if statvfs(&made.path)?.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+            let executable = cached_build().unwrap_or_else(|| SPARE_DIRECTORY.into());
+            made.programs = Some(Box::new(Self::make_in(&executable)?));
+        }
+        Ok(made)
+    }
+
+    fn make_in(temporary: &Path) -> io::Result<Self> {
+        remove_abandoned(temporary);
+        let path = loop {
+            let path = temporary.join(name::random_name(PREFIX.trim_end_matches('-')));
+            match secure_dir::create(&path) {
+                // A process with the same pid in another container has made it.
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                Err(error) => return Err(not_made(&path, &error)),
+                Ok(()) => break path,
+            }
+        };
+        let with_path = |error: io::Error| not_made(&path, &error);
+        let lock = File::create(path.join(LOCK)).map_err(with_path)?;
+        flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
+        Ok(Self { path, kept: HashSet::new(), in_order: false, programs: None, _lock: lock })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn programs(&self) -> &Path {
+        self.programs.as_deref().unwrap_or(self).path()
+    }
+
+    /// Ends a directory in it, of a test: returns it if it is to be removed, or keeps it for ever.
+    pub(super) fn clear(&mut self, name: OsString, keeps: bool) -> Option<PathBuf> {
+        if keeps {
+            self.kept.insert(name);
+            return None;
+        }
+        Some(self.path.join(name))
+    }
+
+    pub(super) fn ends_in_order(&mut self) {
+        self.in_order = true;
+    }
+
+    /// Removes all that is not kept. After a lost connection, a later relay does.
+    pub(super) fn end(self) -> io::Result<()> {
+        if let Some(programs) = &self.programs {
+            resources::remove(&programs.path)?;
+        }
+        let is_empty = fs::read_dir(&self.path)?.flatten().all(|entry| entry.file_name() == OsStr::new(LOCK));
+        if !self.in_order && !is_empty {
+            return Ok(());
+        }
+        if self.kept.is_empty() {
+            return resources::remove(&self.path);
+        }
+        for entry in fs::read_dir(&self.path)?.flatten().filter(|entry| !self.kept.contains(&entry.file_name())) {
+            match entry.file_name() == OsStr::new(LOCK) {
+                true => fs::remove_file(entry.path())?,
+                false => resources::remove(&entry.path())?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The folder of this executable in the cache of the host. A container has no cache.
+fn cached_build() -> Option<PathBuf> {
+    let build = format!("{:032x}", os::build_id());
+    name::own_path().ancestors().find(|folder| folder.ends_with(&build)).map(Path::to_owned)
+}
+
+/// Marks this executable as used, for all machines that share the cache.
+pub(super) async fn keep_build_cached() {
+    while let Some(build) = cached_build() {
+        Deadline::after(BUILD_TOUCHED).passed().await;
+        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+        let times = Timestamps { last_access: now, last_modification: now };
+        // Not on the I/O thread: a file server may be slow. After an error, the next turn tries again.
+        let _ = tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty())).await;
+    }
+}
+
+/// Creates a file with its directories, which are as private as those of this module.
+pub(super) fn create_file(path: &Path, mode: u32) -> io::Result<File> {
+    if let Some(parent) = path.parent() {
+        DirBuilder::new().recursive(true).mode(secure_dir::MODE).create(parent)?;
+    }
+    File::options().write(true).create(true).truncate(true).mode(mode).open(path)
+}
+
+fn not_made(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot create `{}`: {error}", path.display()))
+}
+
+/// Removes the directories of relays that were killed.
+fn remove_abandoned(temporary: &Path) {
+    for entry in fs::read_dir(temporary).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if !entry.file_name().to_string_lossy().starts_with(PREFIX) || !secure_dir::is_own(&path) {
+            continue;
+        }
+        let lock = path.join(LOCK);
+        let is_old = || lock.metadata().ok()?.modified().ok()?.elapsed().ok().map(|age| age > ABANDONED);
+        // A new one may not be locked yet.
+        if is_old() == Some(true) && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
+        {
+            let _ = resources::remove(&path); // The next relay tries again.
+        }
+    }
+}

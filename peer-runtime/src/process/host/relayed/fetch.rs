@@ -1,0 +1,56 @@
+//! Reads the directory of a node on its host, for a bundle.
+
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use crate::util::files::{FetchedFile, is_log};
+
+/// The most bytes of one file and of one directory. They travel in one message, which holds up all others.
+const FILE_BYTES: u64 = 1 << 20;
+const ALL_BYTES: u64 = 4 << 20;
+/// The most directory entries that are listed.
+const LISTED: usize = 1_000;
+
+/// Reads logs first, and small files before large ones. Follows no link below `directory`.
+pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
+    let (mut folders, mut found, mut files, mut listed) = (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
+    while let Some(folder) = folders.pop_front() {
+        // A node that has not used its directory has none.
+        for entry in fs::read_dir(directory.join(&folder)).into_iter().flatten().flatten() {
+            listed += 1;
+            if listed > LISTED {
+                let content = Err(format!("the entries after the first {LISTED} of this node"));
+                files.push(FetchedFile { path: folder.into(), size: 0, content });
+                break;
+            }
+            match (folder.join(entry.file_name()), entry.metadata()) {
+                (path, Ok(metadata)) if metadata.is_dir() => folders.push_back(path),
+                (path, Ok(metadata)) if metadata.is_file() => found.push((path, metadata.len())),
+                (path, _) => {
+                    files.push(FetchedFile { path: path.into(), size: 0, content: Err("no regular file".into()) })
+                }
+            }
+        }
+    }
+    found.sort_by_cached_key(|(path, size)| (!is_log(path), *size));
+    let mut room = ALL_BYTES;
+    for (path, size) in found {
+        let content = tail(&directory.join(&path), size, room.min(FILE_BYTES)).map_err(|error| error.to_string());
+        room -= content.as_ref().map_or(0, |bytes| bytes.len() as u64);
+        files.push(FetchedFile { path: path.into(), size, content });
+    }
+    files
+}
+
+/// The whole file, or the last `limit` bytes of a log.
+fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
+    if size > limit && (limit == 0 || !is_log(path)) {
+        return Err(io::Error::other(format!("too large: there was room for {limit} bytes")));
+    }
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    file.seek(SeekFrom::Start(size.saturating_sub(limit)))?;
+    file.take(size.min(limit)).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}

@@ -1,0 +1,67 @@
+//! Files on their way to a host. Its relay answers each one when it is written.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::sync::{Semaphore, oneshot};
+
+use super::trunk::Trunk;
+use crate::protocol::wire::relay::{Pipe, PipeId, ToRelay, WINDOW};
+use crate::util::mutex::Mutex;
+
+type Written = Result<(), String>;
+
+#[derive(Debug, Default)]
+pub(super) struct Files(Mutex<HashMap<u64, oneshot::Sender<Written>>>);
+
+impl Files {
+    /// Begins to copy files. They share a window, so that many small ones cannot hold up calls to nodes either.
+    pub(super) fn begin<'a>(&'a self, trunk: &'a Trunk) -> Transfer<'a> {
+        Transfer { files: self, trunk, window: Arc::new(Semaphore::new(WINDOW)), answers: Vec::new() }
+    }
+
+    pub(super) fn is_written(&self, number: u64, written: Written) {
+        if let Some(answer) = self.0.lock().remove(&number) {
+            let _ = answer.send(written); // The caller may have given up.
+        }
+    }
+
+    /// Fails all copies: the connection is lost.
+    pub(super) fn close(&self) {
+        self.0.lock().clear();
+    }
+}
+
+/// Files that are copied together.
+pub(super) struct Transfer<'a> {
+    files: &'a Files,
+    trunk: &'a Trunk,
+    window: Arc<Semaphore>,
+    answers: Vec<oneshot::Receiver<Written>>,
+}
+
+impl Transfer<'_> {
+    /// Sends a file to the path `to` there. `number` is free for it.
+    pub(super) async fn add(&mut self, number: u64, to: PathBuf, mode: u32, content: &[u8]) -> io::Result<()> {
+        let (sender, answer) = oneshot::channel();
+        self.files.0.lock().insert(number, sender);
+        self.answers.push(answer);
+        self.trunk.control(ToRelay::File { number, path: to.into(), mode });
+        let pipe = PipeId { process: number, pipe: Pipe::Input };
+        if self.trunk.send_bytes(pipe, content, &self.window).await { Ok(()) } else { Err(lost()) }
+    }
+
+    /// Waits until all files are written.
+    pub(super) async fn finish(self) -> io::Result<()> {
+        for answer in self.answers {
+            answer.await.map_err(|_| lost())?.map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+}
+
+fn lost() -> io::Error {
+    io::Error::new(io::ErrorKind::NotConnected, "the connection to the host was lost")
+}

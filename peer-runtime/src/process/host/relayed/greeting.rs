@@ -1,0 +1,155 @@
+//! Starts a relay on a host, and copies this executable there if the host does not have it.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use tokio::io::Interest;
+
+use super::launcher::{KEPT, LauncherProcess, Said};
+use super::portable;
+use super::upload::Upload;
+use crate::api::options::Host;
+use crate::diag::error::{HostFailure, HostFault};
+use crate::diag::reason::Reason;
+use crate::os;
+use crate::process::launch::{self, Executable, NEEDS};
+use crate::protocol::link::reader::Reader;
+use crate::protocol::wire::PROTOCOL;
+use crate::protocol::wire::frame::{Item, Stream};
+use crate::protocol::wire::message;
+use crate::protocol::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
+use crate::util::timeouts::{Deadline, KILLED};
+
+/// From the start of a launcher such as `ssh` until a node can be started on its host. It may copy the executable, pull an
+/// image or wait in a queue. Less than the default time limit of a test, so that the report has the words of the launcher.
+const HOST_WAIT: Duration = Duration::from_secs(50);
+/// The first and the longest mean pause before `ssh` connects again.
+const SSH_RETRY: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3);
+
+/// A relay that has said hello.
+pub(super) struct Greeted {
+    /// The program that connects to the host, such as `ssh`.
+    pub(super) launcher: LauncherProcess,
+    pub(super) hello: RelayHello,
+    pub(super) input: OwnedFd,
+    pub(super) output: Reader,
+    pub(super) stream: Stream,
+}
+
+/// Starts a relay. `peer` gives its name to a host that is made for it.
+pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailure> {
+    let limit = host.chosen_timeout().unwrap_or(HOST_WAIT);
+    let deadline = Deadline::after(limit);
+    let (mut retries, mut backoff) = (0, *SSH_RETRY.start());
+    loop {
+        let failure = match attempt(host, peer, deadline, limit).await {
+            Ok(greeted) => return Ok(greeted),
+            Err(failure) => failure,
+        };
+        // Test processes that were refused together must not return together.
+        let pause = backoff.mul_f64(UnwrapErr(SysRng).random_range(0.5..1.5));
+        if retries >= failure.retries() || pause >= deadline.left() {
+            return Err(failure);
+        }
+        Deadline::after(pause).passed().await;
+        (retries, backoff) = (retries + 1, (backoff * 2).min(*SSH_RETRY.end()));
+    }
+}
+
+async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -> Result<Greeted, HostFailure> {
+    let launcher_name = host.program().to_string_lossy().into_owned();
+    let of = if launch::is_placed(host) { " of PEER_PLACEMENT" } else { "" };
+    let fail = |fault, said: &Said| HostFailure {
+        host: format!("`{host}`{of}"),
+        launcher: launcher_name.clone(),
+        fault,
+        said: said.text(),
+    };
+    let said = Said::default();
+    let other = |error: io::Error| fail(HostFault::Other(error.to_string()), &said);
+    let folder = match host.is_container() {
+        // Not on the I/O thread: it may be large.
+        true => tokio::task::spawn_blocking(portable::copy).await.map_err(io::Error::other).and_then(|copied| copied),
+        false => Ok(PathBuf::new()),
+    };
+    let folder = folder.map_err(other)?;
+    let request = launch::connector(host, Executable { folder: &folder, build: os::build_id() }, peer);
+    let spawned = LauncherProcess::spawn(request, host.is_per_peer()).await;
+    let (launcher, stdin, output) =
+        spawned.map_err(|error| fail(HostFault::NotExecuted(error.kind(), error.to_string()), &said))?;
+    let said = launcher.said.clone();
+    let mut stream = Stream::text(LIMIT);
+    let greeted = tokio::select! {
+        greeted = hear(stdin, &output, &mut stream, &said) => greeted,
+        () = deadline.passed() => Err(HostFault::TimedOut(limit)),
+    };
+    let mut fault = match greeted {
+        Ok((hello, input)) => {
+            // What was said so far explains no later end.
+            said.clear();
+            return Ok(Greeted { launcher, hello, input, output, stream });
+        }
+        Err(fault) => fault,
+    };
+    if fault == HostFault::Ended(Reason::ConnectionClosed)
+        && let Some(reason) = launcher.ended_within(KILLED).await
+    {
+        fault = HostFault::Ended(reason);
+    }
+    launcher.finish(KILLED).await;
+    Err(fail(fault, &said))
+}
+
+/// Waits for the hello of the relay. Sends the executable first, if the host asks for it.
+async fn hear(
+    input: OwnedFd,
+    output: &Reader,
+    stream: &mut Stream,
+    said: &Said,
+) -> Result<(RelayHello, OwnedFd), HostFault> {
+    let failed = |error: io::Error| HostFault::Other(error.to_string());
+    let input = os::watch(input, Interest::WRITABLE).map_err(failed)?;
+    let (mut line, mut upload) = (Vec::new(), Upload::default());
+    loop {
+        match stream.next().map_err(|fault| HostFault::Other(fault.to_string()))? {
+            // A login shell may print something first.
+            Some(Item::Console(text)) => {
+                line.extend_from_slice(text);
+                while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
+                    let rest = line.split_off(end + 1);
+                    if let Some(request) = line.strip_prefix(NEEDS.as_bytes()) {
+                        upload.answer(String::from_utf8_lossy(request).trim_end(), &input).await.map_err(failed)?;
+                    } else {
+                        said.add(&line);
+                    }
+                    line = rest;
+                }
+                // No line that matters is so long.
+                if line.len() > KEPT {
+                    said.add(&std::mem::take(&mut line));
+                }
+                tokio::task::yield_now().await;
+            }
+            Some(Item::Frame(frame)) => {
+                return match message::decode::<Relayed<FromRelay>>(frame) {
+                    Ok((Relayed::Control(FromRelay::Hello(hello)), _)) if hello.protocol == PROTOCOL => {
+                        Ok((*hello, input.into_inner()))
+                    }
+                    _ => Err(HostFault::Other("its relay has another version of `peer`".to_owned())),
+                };
+            }
+            None => match output.read(stream.spare()).await {
+                Ok(bytes @ 1..) => stream.filled(bytes),
+                _ => {
+                    said.add(&line);
+                    return Err(HostFault::Ended(Reason::ConnectionClosed));
+                }
+            },
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The process on this machine that connects to a host: `ssh`, or the guard of a container, a pod or a job.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::api::options::Signal;
+use crate::diag::reason::Reason;
+use crate::process::client::{self, Process, SpawnRequest, Spawned};
+use crate::process::launch::NOT_REMOVED;
+use crate::protocol::link::reader::Reader;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::Deadline;
+
+/// How much is kept of what a launcher says, in bytes.
+pub(super) const KEPT: usize = 4 << 10;
+
+/// Ends the process when it is dropped.
+#[derive(Debug)]
+pub(super) struct LauncherProcess {
+    process: Arc<Process>,
+    is_guard: bool,
+    pub(super) said: Said,
+    listening: JoinHandle<()>,
+    /// Set at the end of its standard error.
+    is_read: watch::Receiver<bool>,
+}
+
+impl LauncherProcess {
+    /// Returns the launcher, its input and its output.
+    pub(super) async fn spawn(request: SpawnRequest, is_guard: bool) -> io::Result<(Self, OwnedFd, Reader)> {
+        let spawned = if is_guard { client::spawn_guard(request).await } else { client::spawn(request, None).await };
+        let Spawned { process, stdin, frames: Some(frames), console: Some(console) } = spawned? else {
+            unreachable!("a launcher has separate outputs");
+        };
+        let (said, (read, is_read)) = (Said::default(), watch::channel(false));
+        let listening = io_thread::spawn(said.clone().listen(console, read));
+        Ok((Self { process, is_guard, said, listening, is_read }, stdin, Reader::new(frames)?))
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.process.pid
+    }
+
+    /// Kills the launcher, or makes a guard remove its host.
+    pub(super) fn end(&self) {
+        if self.is_guard { self.process.signal(self.pid(), Signal::Term) } else { self.process.kill() }
+    }
+
+    pub(super) async fn ended_within(&self, limit: Duration) -> Option<Reason> {
+        io_thread::within(Deadline::after(limit), self.process.ended()).await
+    }
+
+    /// Ends the launcher, and waits for its descendants and its last words.
+    pub(super) async fn finish(&self, limit: Duration) {
+        self.end();
+        let gone = async {
+            self.process.gone().await;
+            io_thread::is_set(&mut self.is_read.clone()).await;
+        };
+        io_thread::within(Deadline::after(limit), gone).await;
+        self.stop_listening();
+    }
+
+    /// From now on, a guard reports a failed removal on the standard error of this process.
+    pub(super) fn stop_listening(&self) {
+        self.listening.abort();
+    }
+
+    /// The report of a guard that could not remove its host. Ask after [`finish`](Self::finish).
+    pub(super) fn failed_removal(&self) -> Option<String> {
+        if !self.process.has_ended() {
+            return Some(
+                "the removal of its container, pod or job has timed out, and continues in the background".to_owned(),
+            );
+        }
+        self.said.text().lines().find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
+    }
+}
+
+impl Drop for LauncherProcess {
+    fn drop(&mut self) {
+        self.end();
+        self.stop_listening();
+    }
+}
+
+/// The last words of the launcher, and of the host's shell.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Said(Arc<Mutex<Vec<u8>>>);
+
+impl Said {
+    pub(super) fn add(&self, text: &[u8]) {
+        let mut said = self.0.lock();
+        said.extend_from_slice(text);
+        let excess = said.len().saturating_sub(KEPT);
+        said.drain(..excess);
+    }
+
+    pub(super) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
+    }
+
+    async fn listen(self, console: OwnedFd, is_read: watch::Sender<bool>) {
+        let (console, mut buffer) = (Reader::new(console), [0; 1024]);
+        while let Ok(console) = &console
+            && let Ok(bytes @ 1..) = console.read(&mut buffer).await
+        {
+            self.add(&buffer[..bytes]);
+            // A launcher that prints without pause must not keep the I/O thread busy.
+            tokio::task::yield_now().await;
+        }
+        is_read.send_replace(true);
+    }
+}

@@ -1,0 +1,100 @@
+//! A portable copy of this executable: one folder with the executable, its loader and all its libraries.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use object::Endianness;
+use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+
+use crate::os;
+use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
+use crate::os::secure_dir;
+use crate::process::client::OWN;
+use crate::resources;
+use crate::util::name;
+
+/// How long the copy of an executable is kept for containers after its last use: a test may still run in one.
+const COPY_KEPT: Duration = Duration::from_secs(60 * 60);
+
+/// A container may run as any user.
+const MODE: u32 = 0o755;
+
+/// Makes the copy that containers mount, unless an earlier run of the same build has. Returns its folder.
+pub(super) fn copy() -> io::Result<PathBuf> {
+    // It is private: another user must not choose what a container runs.
+    let base = resources::base().join(format!("peer-copies-{}", rustix::process::geteuid().as_raw()));
+    secure_dir::create_or_open(&base)?;
+    let folder = base.join(format!("{:032x}", os::build_id()));
+    if let Ok(made) = File::open(&folder) {
+        made.set_modified(SystemTime::now())?;
+        return Ok(folder);
+    }
+    remove_old(&base);
+    let unfinished = base.join(name::random_name("new"));
+    fs::create_dir(&unfinished)?;
+    if let Err(error) = fill(&unfinished).and_then(|()| fs::rename(&unfinished, &folder)) {
+        let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
+        // Another process may have been faster.
+        if !folder.join(EXECUTABLE).is_file() {
+            return Err(io::Error::new(error.kind(), format!("cannot create `{}`: {error}", folder.display())));
+        }
+    }
+    Ok(folder)
+}
+
+/// Removes copies that no test has used for a while.
+fn remove_old(base: &Path) {
+    for entry in fs::read_dir(base).into_iter().flatten().flatten() {
+        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+        if age().is_some_and(|age| age > COPY_KEPT) {
+            let _ = fs::remove_dir_all(entry.path()); // Takes space, and no more.
+        }
+    }
+}
+
+fn fill(folder: &Path) -> io::Result<()> {
+    for (name, content) in files(PORTABLE)? {
+        let path = folder.join(name);
+        fs::write(&path, content)?;
+        fs::set_permissions(path, Permissions::from_mode(MODE))?;
+    }
+    fs::set_permissions(folder, Permissions::from_mode(MODE))
+}
+
+/// The name and the content of each file of a copy that runs in `folder`. The executable comes last.
+pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
+    let mut executable = fs::read(OWN)?;
+    let mut files = Vec::new();
+    if let Some(loader) = set_loader(&mut executable, folder) {
+        files.push((LOADER.into(), fs::read(loader)?));
+    }
+    for library in os::libraries() {
+        files.push((library.file_name().unwrap_or_default().to_owned(), fs::read(library)?));
+    }
+    files.push((EXECUTABLE.into(), executable));
+    Ok(files)
+}
+
+/// Makes an executable of 64 bits use the loader in `folder`. Returns the path of the previous loader, or `None` if the
+/// executable has none.
+pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
+    let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
+    let endian = file.endian().ok()?;
+    let headers = file.program_headers(endian, &**elf).ok()?;
+    let index = headers.iter().position(|header| header.p_type(endian) == PT_INTERP)?;
+    let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
+    let (table, count, end) = (usize::try_from(file.e_phoff(endian)).ok()?, headers.len(), elf.len());
+    let (headers, _) = object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count).ok()?;
+    // The new path may be longer than the previous one, so it goes to the end of the file.
+    let path = format!("{folder}/{LOADER}\0");
+    headers[index].p_offset.set(endian, end as u64);
+    headers[index].p_filesz.set(endian, path.len() as u64);
+    elf.extend_from_slice(path.as_bytes());
+    Some(previous)
+}

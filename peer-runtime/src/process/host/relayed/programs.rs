@@ -1,0 +1,85 @@
+//! The programs that were copied to a host: those that cargo has built here.
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use super::files::Transfer;
+use super::portable;
+use crate::os::loader::{self, LIBRARY_PATH, LOADER};
+use crate::process::client::SpawnRequest;
+use crate::process::launch::{MAIN, RELEASES};
+use crate::protocol::wire::relay::RelayHello;
+use crate::util::cargo;
+
+#[derive(Debug, Default)]
+pub(super) struct Programs(tokio::sync::Mutex<HashMap<(PathBuf, SystemTime), CopiedProgram>>);
+
+#[derive(Clone, Debug)]
+struct CopiedProgram {
+    path: PathBuf,
+    /// Whether it uses the loader and the libraries of the relay's portable copy.
+    has_own_loader: bool,
+}
+
+impl Programs {
+    /// Copies the program of a request to the directory of the relay, unless it was copied before. `number` is free for the file.
+    pub(super) async fn copy(
+        &self,
+        request: &mut SpawnRequest,
+        mut transfer: Transfer<'_>,
+        number: u64,
+        relay: &RelayHello,
+    ) -> io::Result<()> {
+        // The host cannot have it. Any other program must be there.
+        let is_release = request.program.iter().any(|folder| folder == RELEASES);
+        if cargo::target_dir(&request.program).is_none() && !is_release {
+            return Ok(());
+        }
+        let version = (request.program.clone(), std::fs::metadata(&request.program)?.modified()?);
+        let mut all = self.0.lock().await;
+        let copied = match all.get(&version) {
+            Some(copied) => copied.clone(),
+            None => {
+                let (program, folder) = (request.program.clone(), relay.portable.clone());
+                // Not on the I/O thread: it may be large.
+                let read = tokio::task::spawn_blocking(move || {
+                    let mut bytes = std::fs::read(program)?;
+                    // A program that is linked statically has no loader.
+                    let has_own_loader = folder.and_then(|folder| portable::set_loader(&mut bytes, &folder)).is_some();
+                    io::Result::Ok((bytes, has_own_loader))
+                });
+                let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
+                let name = request.program.file_name().unwrap_or_default();
+                let path = Path::new(&relay.programs).join(number.to_string()).join(name);
+                transfer.add(number, path.clone(), 0o700, &bytes).await?;
+                transfer.finish().await?;
+                let copied = CopiedProgram { path, has_own_loader };
+                all.insert(version, copied.clone());
+                copied
+            }
+        };
+        request.program = copied.path;
+        if copied.has_own_loader
+            && let Some(folder) = &relay.portable
+        {
+            use_own_loader(request, folder, relay.library_path.clone());
+        }
+        Ok(())
+    }
+}
+
+/// Makes a program find the libraries in `folder`. A node hides the variable from its children. Any other
+/// program would not, so the loader starts it.
+fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
+    let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
+    if request.args.iter().any(|arg| arg == MAIN) {
+        request.env.push((LIBRARY_PATH.into(), path.into()));
+        return;
+    }
+    let loader = Path::new(folder).join(LOADER);
+    let program = std::mem::replace(&mut request.program, loader);
+    request.args.splice(0..0, ["--library-path".into(), path, program.into()]);
+}

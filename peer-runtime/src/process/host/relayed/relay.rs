@@ -1,0 +1,276 @@
+//! The relay: the far end of a connection to a host. It spawns processes by a keeper of its own, and passes on their
+//! pipes. When it ends, for whatever reason, its keeper ends everything that it spawned.
+
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustix::process::Signal;
+use rustix::stdio;
+use rustix::termios::{self, OptionalActions};
+use tokio::sync::{mpsc, watch};
+
+use super::directory::{self, Directory};
+use super::fetch;
+use super::network;
+use super::trunk::Trunk;
+use crate::api::options::EnvValue;
+use crate::diag::reason::Reason;
+use crate::os;
+use crate::os::loader::{self, LIBRARY_PATH, PORTABLE};
+use crate::os::secure_dir;
+use crate::process::client::{self, Output, Process, SpawnRequest, Spawned};
+use crate::process::launch;
+use crate::protocol::link::reader::Reader;
+use crate::protocol::wire::frame::Stream;
+use crate::protocol::wire::keeper::{Exit, ProcessEvent, ProcessRequest};
+use crate::protocol::wire::relay::{
+    FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PORTABLE_RELAY, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
+};
+use crate::protocol::wire::{MAGIC, PROTOCOL};
+use crate::resources;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::threads;
+
+/// The lowest number of a descriptor for the connection, above the standard ones.
+const FIRST_FREE: i32 = 3;
+
+struct Relay {
+    trunk: Arc<Trunk>,
+    processes: Mutex<HashMap<u64, Arc<Process>>>,
+    /// Takes the files to write.
+    files: std::sync::mpsc::Sender<NewFile>,
+    /// `None` at the end.
+    directory: Mutex<Option<Directory>>,
+}
+
+/// A file that the origin sends.
+struct NewFile {
+    number: u64,
+    path: PathBuf,
+    mode: u32,
+    content: mpsc::UnboundedReceiver<Vec<u8>>,
+}
+
+/// Writes a file, and answers.
+fn write(trunk: &Trunk, NewFile { number, path, mode, mut content }: NewFile) {
+    let mut file = directory::create_file(&path, mode);
+    while let Some(piece) = content.blocking_recv() {
+        if let Ok(open) = &mut file
+            && let Err(error) = open.write_all(&piece)
+        {
+            file = Err(error);
+        }
+        trunk.taken(PipeId { process: number, pipe: Pipe::Input }, piece.len());
+    }
+    // Closes it first: a file that is open for writing cannot be executed.
+    let outcome = file.map(drop).map_err(|error| format!("cannot write `{}`: {error}", path.display()));
+    trunk.control(FromRelay::Written { number, outcome });
+}
+
+/// If the arguments of this process ask for a relay, serves the origin, whose connection is standard input and output, and
+/// ends with it.
+pub(crate) fn serve_if_asked(args: &[OsString]) {
+    let served = match args {
+        [_, flag] if flag == RELAY => {
+            os::ignore_sigpipe();
+            io_thread::handle().block_on(io_thread::run(run())).unwrap_or(Ok(()))
+        }
+        [own, flag] if flag == PORTABLE_RELAY => {
+            let path = loader::library_path(PORTABLE, std::env::var_os(LIBRARY_PATH));
+            Err(client::replace(own, &[RELAY.into()], &[(LIBRARY_PATH, &path)]))
+        }
+        [_, flag] if flag == PROBE => Ok(()),
+        _ => match launch::become_shell_if_asked(args) {
+            Ok(()) => return,
+            failed => failed,
+        },
+    };
+    if let Err(error) = served {
+        // Fails if standard error is closed.
+        let _ = writeln!(io::stderr(), "peer: {error}");
+        os::exit_now(1);
+    }
+    os::exit_now(0)
+}
+
+async fn run() -> io::Result<()> {
+    let (input, output) = take_descriptors()?;
+    let network = network::describe()?;
+    let directory = Directory::make()?;
+    let trunk = Arc::new(Trunk::new());
+    trunk.outbox.open(output)?;
+    trunk.outbox.send(MAGIC);
+    let portable = loader::variable().map(|(_, folder)| folder.to_owned());
+    trunk.control(FromRelay::Hello(Box::new(RelayHello {
+        protocol: PROTOCOL,
+        directory: directory.path().into(),
+        portable,
+        programs: directory.programs().into(),
+        library_path: std::env::var_os(LIBRARY_PATH),
+        network,
+    })));
+    io_thread::spawn(directory::keep_build_cached());
+    let upkeep = trunk.begin_upkeep();
+    let (files, new) = std::sync::mpsc::channel();
+    let writes = Arc::clone(&trunk);
+    // Not on the I/O thread: a disk may be slow.
+    threads::spawn("peer-files", move || new.into_iter().for_each(|file| write(&writes, file)))?;
+    let relay = Arc::new(Relay { trunk, processes: Mutex::default(), files, directory: Mutex::new(Some(directory)) });
+    relay.trunk.receive(&Reader::new(input)?, &mut Stream::frames(LIMIT), |message| relay.obey(message)).await;
+    upkeep.abort();
+    // The keeper ends the processes before the directory is removed: they may still write to it.
+    client::end_keeper();
+    let directory = relay.directory.lock().take();
+    directory.map_or(Ok(()), Directory::end)
+}
+
+/// Takes the connection from standard input and output, and puts `/dev/null` in their place.
+fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
+    if io::stdin().is_terminal() {
+        return Err(io::Error::other("standard input is a terminal, which changes bytes"));
+    }
+    // `srun --unbuffered` makes a terminal for the output alone.
+    if let Ok(mut terminal) = termios::tcgetattr(stdio::stdout()) {
+        terminal.make_raw();
+        termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;
+    }
+    let input = rustix::io::fcntl_dupfd_cloexec(stdio::stdin(), FIRST_FREE)?;
+    let output = rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE)?;
+    let null = std::fs::File::options().read(true).write(true).open("/dev/null")?;
+    stdio::dup2_stdin(&null)?;
+    stdio::dup2_stdout(&null)?;
+    for fd in [&input, &output] {
+        rustix::io::ioctl_fionbio(fd, true)?;
+    }
+    Ok((input, output))
+}
+
+impl Relay {
+    fn obey(self: &Arc<Self>, message: ToRelay) {
+        match message {
+            // Fails if the host has no such directory.
+            ToRelay::Enter(directory) => drop(std::env::set_current_dir(directory)),
+            ToRelay::File { number, path, mode } => {
+                let content = self.trunk.arriving(PipeId { process: number, pipe: Pipe::Input });
+                // Fails if the thread that writes could not be started; then the origin times out.
+                let _ = self.files.send(NewFile { number, path: path.into(), mode, content });
+            }
+            ToRelay::Clear { directory, keeps } => {
+                let removed = self.directory.lock().as_mut().and_then(|own| own.clear(directory, keeps));
+                if let Some(removed) = removed {
+                    // Fails if something still writes there. The end of the relay tries again.
+                    drop(tokio::task::spawn_blocking(move || resources::remove(&removed)));
+                }
+            }
+            ToRelay::Fetch { number, directory } => {
+                let trunk = Arc::clone(&self.trunk);
+                tokio::task::spawn_blocking(move || {
+                    trunk.control(FromRelay::Fetched { number, files: fetch::read(directory.as_ref()) })
+                });
+            }
+            ToRelay::End => drop(self.directory.lock().as_mut().map(Directory::ends_in_order)),
+            ToRelay::Spawn { process, spawn } => drop(io_thread::spawn(Arc::clone(self).spawn(process, spawn))),
+            ToRelay::Process { process: id, request } => {
+                let Some(process) = self.processes.lock().get(&id).cloned() else { return };
+                match request {
+                    // The relay holds and releases its processes itself.
+                    ProcessRequest::Release => {}
+                    ProcessRequest::Kill => process.kill(),
+                    ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
+                    ProcessRequest::Pause { turn } => self.change(id, turn, async move { process.pause().await }),
+                    ProcessRequest::Resume { turn } => self.change(id, turn, async move { process.resume().await }),
+                }
+            }
+        }
+    }
+
+    fn change(
+        self: &Arc<Self>,
+        process: u64,
+        turn: u32,
+        change: impl Future<Output = io::Result<()>> + Send + 'static,
+    ) {
+        let relay = Arc::clone(self);
+        io_thread::spawn(async move {
+            // An error without a number means that the keeper does not answer. The origin times out, too.
+            let errno = change.await.err().map(|error| error.raw_os_error().unwrap_or_default());
+            relay.report(process, ProcessEvent::Paused { turn, errno });
+        });
+    }
+
+    fn report(&self, process: u64, event: ProcessEvent) {
+        self.trunk.control(FromRelay::Process { process, event });
+    }
+
+    /// Spawns a process, and reports what happens to it until nothing of it is left.
+    async fn spawn(self: Arc<Self>, id: u64, spawn: FarSpawn) {
+        let name = spawn.name.clone();
+        let spawned = match request(spawn) {
+            Ok(request) => client::spawn_relayed(request, name.as_deref()).await,
+            Err(error) => Err(error),
+        };
+        let Spawned { process, stdin, frames, console } = match spawned {
+            Ok(spawned) => spawned,
+            Err(error) => return self.trunk.control(FromRelay::Spawned { process: id, outcome: Err(failure(&error)) }),
+        };
+        self.processes.lock().insert(id, Arc::clone(&process));
+        let (ended, ending) = watch::channel(false);
+        let pipe = |pipe| PipeId { process: id, pipe };
+        let input = self.trunk.fill(pipe(Pipe::Input), stdin);
+        self.trunk.control(FromRelay::Spawned { process: id, outcome: Ok(process.pid) });
+        let drain = |which, fd| self.trunk.drain(pipe(which), fd, ending.clone());
+        let outputs = [frames.map(|fd| drain(Pipe::Frames, fd)), console.map(|fd| drain(Pipe::Console, fd))];
+        let exit = match process.ended().await {
+            Reason::Exited(status) => Exit::Status(status),
+            Reason::Killed(signal) => Exit::Signal(signal),
+            // Its keeper was lost, and the kernel has killed the process.
+            _ => Exit::Signal(Signal::KILL.as_raw()),
+        };
+        if exit == Exit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
+            self.trunk.control(FromRelay::OutOfMemory { process: id });
+        }
+        let failed = process.keeper_error().map(|error| ProcessEvent::KeeperFailed(error.to_owned()));
+        self.report(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
+        if let Some(report) = process.crash_report(&process.ended().await).await {
+            self.trunk.control(FromRelay::Crashed { process: id, report });
+        }
+        let leaked = process.gone().await;
+        self.processes.lock().remove(&id);
+        // All output comes before the last event. This fails if it has all been sent.
+        let _ = ended.send(true);
+        for output in outputs.into_iter().flatten() {
+            let _ = output.await; // A task that panicked has nothing more to send.
+        }
+        input.abort();
+        self.report(id, ProcessEvent::Gone { leaked });
+    }
+}
+
+fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
+    let FarSpawn { program, arg0, args, env, current_dir, makes_dir, has_frames, .. } = spawn;
+    if let Some(directory) = current_dir.as_deref().filter(|_| makes_dir) {
+        let directory = Path::new(directory);
+        let made = directory.parent().map_or(Ok(()), secure_dir::create_or_open);
+        made.and_then(|()| secure_dir::create_or_open(directory)).map_err(|error| {
+            let what = format!("cannot create its directory `{}`: {error}", directory.display());
+            io::Error::new(io::ErrorKind::NotADirectory, what)
+        })?;
+    }
+    let env = env.into_iter().map(|(name, value)| (name, EnvValue::from(value))).collect();
+    let output = if has_frames { Output::Separate } else { Output::Console };
+    let (program, current_dir) = (program.into(), current_dir.map(Into::into));
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output })
+}
+
+fn failure(error: &io::Error) -> FarSpawnFailure {
+    match error.raw_os_error() {
+        Some(errno) => FarSpawnFailure::Os(errno),
+        None if error.kind() == io::ErrorKind::NotADirectory => FarSpawnFailure::NotEntered(error.to_string()),
+        None => FarSpawnFailure::Other(error.to_string()),
+    }
+}

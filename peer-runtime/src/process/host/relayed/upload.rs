@@ -1,0 +1,87 @@
+//! Sends this executable to a host that has no relay yet. The script `launch/host/start.sh` asks for one file at a time.
+
+use std::collections::VecDeque;
+use std::ffi::OsString;
+use std::io;
+use std::os::fd::OwnedFd;
+
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::{portable, trunk};
+use crate::api::options::StartOptions;
+use crate::diag::reason::Reason;
+use crate::os;
+use crate::os::loader::{EXECUTABLE, PORTABLE};
+use crate::process::client::{self, OWN, Output, SpawnRequest, Spawned};
+use crate::process::launch;
+use crate::protocol::link::reader::Reader;
+
+/// Limits how many uploads run at once: each has the executable in memory.
+static UPLOADS: Semaphore = Semaphore::const_new(4);
+
+#[derive(Default)]
+pub(super) struct Upload {
+    /// The folder that the host fills.
+    folder: String,
+    /// The name and the content of each file that it still needs.
+    files: VecDeque<(OsString, Vec<u8>)>,
+    permit: Option<SemaphorePermit<'static>>,
+}
+
+impl Upload {
+    /// Sends the next file. `request` has the architecture of the host, its program that unpacks files, and the folder.
+    pub(super) async fn answer(&mut self, request: &str, input: &AsyncFd<OwnedFd>) -> io::Result<()> {
+        let mut words = request.splitn(3, ' ');
+        let [machine, unpacker, folder] = [(); 3].map(|()| words.next().unwrap_or_default());
+        let own = rustix::system::uname().machine().to_string_lossy().into_owned();
+        if machine != own {
+            return Err(io::Error::other(format!("its processor has another architecture: {machine}, not {own}")));
+        }
+        if self.permit.is_none() {
+            self.permit = UPLOADS.acquire().await.ok();
+        }
+        if folder != self.folder {
+            folder.clone_into(&mut self.folder);
+            let folder = folder.to_owned();
+            let read = move || match folder.ends_with(PORTABLE) {
+                true => portable::files(&folder),
+                false => Ok(vec![(EXECUTABLE.into(), std::fs::read(OWN)?)]),
+            };
+            // Not on the I/O thread: the files are large.
+            self.files = tokio::task::spawn_blocking(read).await??.into();
+        }
+        let lost = || io::Error::other(format!("the copy in `{folder}` has disappeared there"));
+        let (name, content) = self.files.pop_front().ok_or_else(lost)?;
+        let packed = if unpacker == "zstd" { compress(&content).await } else { None };
+        let (unpacker, sent) = packed.as_ref().map_or(("cat", &content), |packed| ("zstd", packed));
+        let line = format!("{} {unpacker} {} {}\n", sent.len(), content.len(), name.display());
+        let send = async {
+            trunk::write_all(input, line.as_bytes()).await?;
+            trunk::write_all(input, sent).await
+        };
+        match send.await {
+            // The launcher has ended; its status says more.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            written => written,
+        }
+    }
+}
+
+/// Returns `None` if this machine has no `zstd`. Its library would add a C compilation to each build.
+async fn compress(content: &[u8]) -> Option<Vec<u8>> {
+    let request = launch::beside(&("zstd", ["-1"]).into(), &StartOptions::new());
+    let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
+    let Spawned { process, stdin, frames, .. } = spawned.ok()?;
+    let (input, output) = (os::watch(stdin, Interest::WRITABLE).ok()?, Reader::new(frames?).ok()?);
+    let (mut packed, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
+    let write = async move { trunk::write_all(&input, content).await };
+    let read = async {
+        while let Ok(bytes @ 1..) = output.read(&mut buffer).await {
+            packed.extend_from_slice(&buffer[..bytes]);
+        }
+    };
+    tokio::join!(write, read).0.ok()?;
+    (process.ended().await == Reason::Exited(0)).then_some(packed)
+}

@@ -1,0 +1,68 @@
+//! Pauses a child with all its descendants, and resumes them.
+
+use std::io;
+
+use rustix::io::Errno;
+use rustix::process::Signal;
+
+use super::{Supervisor, event};
+use crate::os::process_tag::ProcessTag;
+use crate::os::tree::Found;
+use crate::protocol::wire::keeper::ProcessEvent;
+use crate::util::timeouts::{Deadline, PAUSED};
+
+impl Supervisor {
+    pub(in crate::process::keeper) fn pause(&mut self, tag: ProcessTag, turn: u32) {
+        if let Some(child) = self.children.get_mut(&tag) {
+            child.pausing = Some((Deadline::after(PAUSED), turn));
+        }
+    }
+
+    pub(in crate::process::keeper) fn resume(&mut self, tag: ProcessTag, turn: u32) -> io::Result<()> {
+        let found = self.below(tag);
+        let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
+        child.pausing = None;
+        let mut errno = None;
+        for Found { seen, .. } in found {
+            if child.paused.contains(&(seen.pid, seen.started))
+                && let Err(error) = seen.signal(Signal::CONT)
+                && error.raw_os_error() != Some(Errno::SRCH.raw_os_error())
+            {
+                errno = error.raw_os_error();
+            }
+        }
+        child.paused.clear();
+        self.socket.send(&event(tag, ProcessEvent::Paused { turn, errno }))
+    }
+
+    /// Stops the processes that still run, and answers when all are stopped.
+    pub(super) fn continue_pausing(&mut self, tag: ProcessTag) -> io::Result<()> {
+        let found = self.below(tag);
+        let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
+        let Some((deadline, turn)) = child.pausing else { return Ok(()) };
+        let mut errno = None;
+        let mut still = true;
+        for Found { seen, .. } in &found {
+            let known = child.paused.contains(&(seen.pid, seen.started));
+            // A process that something else has stopped must stay stopped after a resume, so it is not recorded.
+            let is_still = if known { seen.stands_still() } else { seen.is_stopped() };
+            if is_still {
+                continue;
+            }
+            still = false;
+            child.paused.insert((seen.pid, seen.started));
+            if let Err(error) = seen.signal(Signal::STOP) {
+                let gone = error.raw_os_error() == Some(Errno::SRCH.raw_os_error());
+                errno = errno.or(error.raw_os_error().filter(|_| !gone));
+            }
+        }
+        if !still && errno.is_none() && deadline.left().is_zero() {
+            errno = Some(Errno::TIMEDOUT.raw_os_error());
+        }
+        if still || errno.is_some() {
+            child.pausing = None;
+            self.socket.send(&event(tag, ProcessEvent::Paused { turn, errno }))?;
+        }
+        Ok(())
+    }
+}

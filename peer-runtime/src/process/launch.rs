@@ -1,0 +1,94 @@
+//! Turns options into a command line: for this executable, for another one, for one behind a prefix, or for a program
+//! that is not a node.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+#[cfg(feature = "erlang")]
+pub(crate) mod erlang;
+#[cfg(feature = "hosts")]
+mod host;
+mod placement;
+mod program;
+
+#[cfg(feature = "hosts")]
+pub(crate) use host::{
+    Executable, NEEDS, NOT_REMOVED, become_shell_if_asked, connector, sets_directory, sets_variable,
+};
+pub(crate) use placement::{PLACEMENT, is_placed, place};
+#[cfg(feature = "test")]
+pub(crate) use placement::{fault, machines};
+
+use program::program_of;
+
+use crate::api::options::{Connection, Exec, StartOptions};
+use crate::diag::error::Error;
+use crate::process::client::{OWN, Output, SpawnRequest};
+use crate::util::name;
+
+/// The argument that makes a process a node that does not run its main.
+pub(crate) const SELF: &str = "--peer-node=1:self";
+/// The argument that makes a process a node that also runs its main.
+pub(crate) const MAIN: &str = "--peer-node=1:main";
+
+/// The name of that argument, as programs that do not know it print it.
+pub(crate) const FLAG: &str = "peer-node";
+
+/// The name of the folder with the programs that were built from other releases.
+pub(crate) const RELEASES: &str = "peer-releases";
+
+/// The process to spawn for `options`. Fails if `post_process_args` returned invalid arguments.
+pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
+    #[cfg(feature = "erlang")]
+    if let Some(erlang) = &options.erlang {
+        return erlang::request(erlang, options);
+    }
+    let (program, arg0, leading, marker) = match (&options.exec, &options.program) {
+        (None, None) => (PathBuf::from(OWN), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF)),
+        (Some(exec), _) => (program_of(exec, options), None, &exec.args[..], Some(MAIN)),
+        (None, Some(program)) => (program_of(program, options), None, &program.args[..], None),
+    };
+    let mut args: Vec<OsString> = leading.to_vec();
+    args.extend(marker.map(OsString::from));
+    args.extend(options.args.iter().cloned());
+    if let Some(post_process) = &options.post_process_args {
+        args = post_process(args);
+        // Without this argument, main would run instead of the node. `MAIN` is not checked: behind a prefix it may be
+        // part of another argument.
+        if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
+            let fault = format!("the argument `{SELF}` is missing, without which the process does not become a node");
+            return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {fault}")));
+        }
+        if let Some(arg) = args.iter().find(|arg| arg.as_bytes().contains(&0)) {
+            return Err(Error::bad_option(format!("`post_process_args` returned {arg:?}: it contains a NUL byte")));
+        }
+    }
+    let output = match options.connection {
+        _ if options.separate_stderr => Output::Separate,
+        _ if options.program.is_some() => Output::Console,
+        Connection::StandardIo => Output::Separate,
+        _ if options.relays_console() => Output::Console,
+        _ => Output::Inherited,
+    };
+    let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output })
+}
+
+/// The process to spawn for a command beside the peer of `options`, with the peer's environment and directory.
+pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
+    SpawnRequest {
+        program: program_of(command, options),
+        arg0: None,
+        args: command.args.clone(),
+        env: options.env.clone(),
+        current_dir: options.current_dir.clone(),
+        output: Output::Console,
+    }
+}
+
+/// The command line that `ps` shows for the peer.
+pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
+    let program = request.arg0.clone().unwrap_or_else(|| request.program.clone().into_os_string());
+    std::iter::once(program).chain(request.args.iter().cloned()).collect()
+}

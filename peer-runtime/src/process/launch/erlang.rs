@@ -1,0 +1,180 @@
+//! The command line of a node of Erlang.
+
+use std::ffi::{OsStr, OsString};
+use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use super::program::program_of;
+use crate::api::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
+use crate::diag::error::Error;
+use crate::distribution::flags::{self, Flag};
+use crate::process::client::{Output, SpawnRequest};
+
+mod release;
+mod variables;
+
+pub(crate) use release::{REPLACED_KEYS, Release};
+pub(crate) use variables::{set_defaults, variable};
+
+/// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
+/// busy machine. The last flag keeps `~/.erlang` out of the test.
+const DEFAULTS: [[&str; 2]; 7] = [
+    ["+S", "1:1"],
+    ["+SDcpu", "1:1"],
+    ["+SDio", "1"],
+    ["+A", "1"],
+    ["+sbwtdcpu", "none"],
+    ["+sbwtdio", "none"],
+    ["-boot", "no_dot_erlang"],
+];
+
+/// The process to spawn. The origin completes it before each start.
+pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
+    let command = verify(erlang, options).and_then(|()| command(erlang, options));
+    let command = command.map_err(|fault| Error::option("erlang", erlang, fault))?;
+    let program = program_of(&command, options);
+    let mut args = command.args;
+    if !options.args.is_empty() {
+        // `init:get_plain_arguments()` returns what follows.
+        args.push("-extra".into());
+        args.extend(options.args.iter().cloned());
+    }
+    if let Some(post_process) = &options.post_process_args {
+        args = post_process(args);
+    }
+    if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
+        if options.post_process_args.is_none() {
+            // `ssh` joins its arguments for a shell.
+            args[ssh.args.len()..].iter_mut().for_each(|arg| *arg = quoted(arg));
+        }
+        // A connection that others share would end with this peer.
+        args.insert(0, "-oControlMaster=no".into());
+    }
+    let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
+    let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
+    Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output })
+}
+
+/// One word for a shell. The spawn refuses a NUL byte.
+fn quoted(word: &OsStr) -> OsString {
+    shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
+}
+
+/// The program such as `ssh` that starts the node on another machine.
+pub(crate) fn launcher(options: &StartOptions) -> Option<&'static str> {
+    options.exec.as_ref()?.launcher()
+}
+
+fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
+    let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
+    let is_here = launcher(options).is_none();
+    let faults = [
+        (
+            has("-name") || has("-sname"),
+            "a flag cannot set the name: use the option `name` with `.distributed()` or `.cluster(&node)`",
+        ),
+        (is_here && has("-setcookie"), "other users could read `-setcookie`: use `.distributed()` or `.cookie(..)`"),
+        (
+            erlang.cookie.is_some() && erlang.cluster.is_some(),
+            "the cluster has its own cookie: set it with `erlang::node().cookie(..)`",
+        ),
+        (
+            options.exec.is_some() && erlang.install.is_some(),
+            "`exec` selects the installation, too: remove one of them",
+        ),
+        (
+            !is_here && options.connection != Connection::StandardIo,
+            "only standard I/O reaches an Erlang node on another machine: remove `connection`",
+        ),
+        (
+            !is_here && (erlang.cookie.is_some() || erlang.cluster.is_some()),
+            "`.cookie(..)` and `.cluster(..)` work only on this machine: use `.distributed()`",
+        ),
+        (!is_here && erlang.release.is_some(), "`.release(..)` works only on this machine: add `-boot` to `exec`"),
+    ];
+    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, fault)| Err(fault.to_owned()))
+}
+
+/// The program, and its arguments before those of the option `args`. Of two emulator flags, the later one counts.
+fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
+    let release = release(erlang, options)?;
+    let mut args: Vec<OsString> = ["-noshell", "-user", "peer"].map(Into::into).into();
+    if options.connection != Connection::StandardIo {
+        // Without it, newer releases read and print on their own standard I/O.
+        args.push("-peer_detached".into());
+    }
+    args.extend(release.iter().flat_map(Release::boot_flags));
+    for directory in &erlang.code_paths {
+        let is_own =
+            launcher(options).is_some() || options.current_dir.as_ref().is_some_and(|own| own.join(directory).exists());
+        args.extend(["-pa".into(), if is_own { directory.into() } else { absolute(directory)?.into() }]);
+    }
+    args.extend(erlang.flags.iter().cloned());
+    if let Some(exec) = &options.exec {
+        // No defaults: a script or an image may have flags of its own.
+        return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
+    }
+    let given = given_flags(&args, &options.env);
+    // `+S4` is `+S 4`, and `+SP` sets the same number as a percentage.
+    let is_given =
+        |name| given.iter().any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name));
+    let defaults = DEFAULTS.into_iter().filter(|[name, _]| !is_given(name)).flatten().map(OsString::from);
+    let program = erlang.install.as_ref().map(|root| root.join("bin/erl")).or_else(|| release?.erl);
+    Ok(Exec { program: program.unwrap_or_else(|| "erl".into()), args: defaults.chain(args).collect() })
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    std::path::absolute(path).map_err(|error| format!("invalid path {path:?}: {error}"))
+}
+
+/// Reads the release of the node, if it has one.
+pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<Release>, String> {
+    let Some(directory) = &erlang.release else { return Ok(None) };
+    let release = Release::read(absolute(directory)?)?;
+    if options.connection != Connection::StandardIo && release.reboots() {
+        let fault = "the release has `reboot_system_after_config`, and only standard I/O survives that reboot";
+        return Err(format!("{fault}: remove `connection`"));
+    }
+    Ok(Some(release))
+}
+
+/// The flags that `erl` finds in its arguments and variables. It reports invalid ones itself.
+pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
+    let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
+    for name in flags::VARIABLES {
+        given
+            .extend(flags::parse(&variable(env, name).unwrap_or_default().to_string_lossy(), name).unwrap_or_default());
+    }
+    flags::expand(given.clone()).unwrap_or(given)
+}
+
+/// Makes the node connect to its origin by TCP.
+pub(crate) fn dial(request: &mut SpawnRequest, addresses: &[SocketAddr]) {
+    let Some(first) = addresses.first() else { return };
+    let ips: Vec<_> = addresses.iter().map(|address| address.ip().to_string()).collect();
+    add_flags(request, ["-origin", &ips.join(","), &first.port().to_string()]);
+}
+
+/// Adds flags behind `-user peer`: before those of earlier calls and of the user.
+pub(crate) fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Item: Into<OsString>>) {
+    const JOINED: &str = "-user peer";
+    let (args, flags) = (&mut request.args, flags.into_iter().map(Into::<OsString>::into));
+    if let Some(at) = args.windows(2).position(|pair| pair == ["-user", "peer"]) {
+        args.splice(at + 2..at + 2, flags);
+    } else if let Some(line) = args.iter_mut().find(|arg| arg.to_string_lossy().contains(JOINED)) {
+        // `post_process_args` has joined the arguments for a shell.
+        let quoted = flags.map(|flag| format!(" {}", quoted(&flag).display()));
+        *line = line.to_string_lossy().replacen(JOINED, &format!("{JOINED}{}", quoted.collect::<String>()), 1).into();
+    } else {
+        args.extend(flags);
+    }
+}
+
+/// Sets the file of the crash dump, unless the user has.
+pub(crate) fn dump_to(request: &mut SpawnRequest, file: &Path) {
+    const DUMP: &str = "ERL_CRASH_DUMP";
+    if !request.env.iter().any(|(name, _)| name == DUMP) {
+        request.env.push((DUMP.into(), EnvValue::Set(file.into())));
+    }
+}

@@ -1,0 +1,193 @@
+//! A release of `mix` or `rebar3`, read as its start script reads it.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::variables::variable;
+use crate::api::options::EnvValue;
+use crate::distribution::flags::{self, Flag};
+use crate::term::{Atom, Term};
+
+/// The flags of a release that do not apply: the test names, connects and supervises the node.
+const REPLACED: [&str; 15] = [
+    "-name",
+    "-sname",
+    "-setcookie",
+    "-proto_dist",
+    "-epmd_module",
+    "-erl_epmd_port",
+    "-start_epmd",
+    "-no_epmd",
+    "-dist_listen",
+    "-heart",
+    "-detached",
+    "-noinput",
+    "-noshell",
+    "-nouser",
+    "-user",
+];
+
+/// The kernel parameters and variables in `vm.args` and `env.sh` that do not apply, for the same reason.
+pub(crate) const REPLACED_KEYS: [&str; 6] = [
+    "inet_dist_listen_min",
+    "inet_dist_listen_max",
+    "inet_dist_use_interface",
+    "erl_epmd_node_listen_port",
+    "ERL_EPMD_PORT",
+    "ERL_CRASH_DUMP",
+];
+
+pub(crate) struct Release {
+    root: PathBuf,
+    name: String,
+    version: String,
+    /// The steps of its boot script.
+    steps: Vec<Term>,
+    /// Set if it includes the runtime system.
+    pub(crate) erl: Option<PathBuf>,
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, String> {
+    fs::read(path).map_err(|error| format!("cannot read `{}`: {error}", path.display()))
+}
+
+impl Release {
+    pub(super) fn read(root: PathBuf) -> Result<Self, String> {
+        let path = root.join("releases/start_erl.data");
+        let found = read(&path)
+            .map_err(|fault| format!("it is not the directory of a release of `mix` or `rebar3`: {fault}"))?;
+        let found = String::from_utf8_lossy(&found);
+        let mut versions = found.split_whitespace();
+        let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
+            return Err(format!("`{}` does not name two versions", path.display()));
+        };
+        let path = root.join(format!("releases/{version}/start.boot"));
+        let script = Term::from_binary(&read(&path)?).and_then(|script| script.get());
+        let (_, (name, _), steps): (Atom, (String, Term), _) =
+            script.map_err(|fault| format!("`{}` is no boot script: {fault}", path.display()))?;
+        let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
+        Ok(Self { root, name, version: version.to_owned(), steps, erl })
+    }
+
+    /// A file of its current version.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.root.join("releases").join(&self.version).join(name)
+    }
+
+    pub(super) fn boot_flags(&self) -> Vec<OsString> {
+        let mut args: Vec<OsString> = vec!["-boot".into(), self.file("start").into()];
+        for name in ["RELEASE_LIB", "ERTS_LIB_DIR"] {
+            args.extend(["-boot_var".into(), name.into(), self.root.join("lib").into()]);
+        }
+        // For rebar3, `$ROOT` is the release. For an installed `erl`, it is the installation.
+        let paths =
+            self.steps.iter().filter_map(|step| step.get::<(Atom, Vec<String>)>().ok()).flat_map(|(_, paths)| paths);
+        let own: BTreeSet<_> = paths.filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?))).collect();
+        for directory in own.into_iter().filter(|directory| self.erl.is_none() && directory.exists()) {
+            args.extend(["-pz".into(), directory.into()]);
+        }
+        args
+    }
+
+    /// The applications that its boot starts.
+    pub(crate) fn applications(&self) -> Vec<Atom> {
+        let calls = self.steps.iter().filter_map(|step| step.get::<(Atom, (Atom, Atom, (Atom, Atom)))>().ok());
+        calls.filter_map(|(_, (_, function, (name, _)))| (function == "start_boot").then_some(name)).collect()
+    }
+
+    pub(super) fn reboots(&self) -> bool {
+        let config = fs::read_to_string(self.file("sys.config")).unwrap_or_default();
+        config.replace(char::is_whitespace, "").contains("reboot_system_after_config=>true")
+    }
+
+    /// The variables that its start script sets. `directory` belongs to the node `name`.
+    pub(crate) fn variables(&self, name: &str, directory: &Path) -> [(&'static str, OsString); 8] {
+        [
+            ("RELEASE_ROOT", (&self.root).into()),
+            ("RELEASE_NAME", (&self.name).into()),
+            ("RELEASE_PROG", (&self.name).into()),
+            ("RELEASE_VSN", (&self.version).into()),
+            ("RELEASE_COMMAND", "start".into()),
+            ("RELEASE_MODE", "interactive".into()),
+            ("RELEASE_NODE", name.into()),
+            ("RELEASE_TMP", directory.into()),
+        ]
+    }
+
+    /// The content of `sys.config`.
+    pub(crate) fn config(&self, env: &[(OsString, EnvValue)]) -> Result<Option<Vec<u8>>, String> {
+        let of_mix = variable(env, "RELEASE_SYS_CONFIG").map(|path| OsString::from_iter([path, ".config".into()]));
+        self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
+    }
+
+    /// The content of `vm.args` behind the flags of `env.sh`, without [`REPLACED`] and the parameters that are `given`.
+    pub(crate) fn vm_args(
+        &self,
+        mut all: Vec<Flag>,
+        given: &[Flag],
+        env: &[(OsString, EnvValue)],
+    ) -> Result<String, String> {
+        let path = variable(env, "RELEASE_VM_ARGS").or_else(|| variable(env, "VMARGS_PATH"));
+        let text = self.content("vm.args", path, env)?.unwrap_or_default();
+        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
+        for path in all.iter_mut().filter(|flag| flag.name == "-args_file").flat_map(|flag| &mut flag.values) {
+            *path = self.root.join(&path).to_string_lossy().into_owned();
+        }
+        let mut all = flags::expand(all)?;
+        all.retain(|flag| !REPLACED.contains(&&*flag.name));
+        let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
+        all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
+        // Of two values for a parameter of an application, `erl` may take the first.
+        let applications = self.applications();
+        for Flag { name, values } in &mut all {
+            if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {
+                let keys =
+                    || given.iter().filter(|flag| flag.name == *name).flat_map(|flag| flag.values.iter().step_by(2));
+                *values = values
+                    .chunks(2)
+                    .filter(|pair| !is_replaced(pair) && !keys().any(|key| *key == pair[0]))
+                    .flatten()
+                    .cloned()
+                    .collect();
+            }
+        }
+        Ok(flags::write(&all))
+    }
+
+    /// Reads the file `name`, or the one that the user has `chosen`. A template of rebar3 takes precedence.
+    fn content(
+        &self,
+        name: &str,
+        chosen: Option<OsString>,
+        env: &[(OsString, EnvValue)],
+    ) -> Result<Option<Vec<u8>>, String> {
+        let path = chosen.as_ref().map_or_else(|| self.file(name), PathBuf::from);
+        let template = PathBuf::from(OsString::from_iter([path.as_os_str(), ".src".as_ref()]));
+        let filled = |path| read(path).map(|text| Some(substitute(&String::from_utf8_lossy(&text), env).into_bytes()));
+        if template.exists() {
+            filled(&template)
+        } else if chosen.is_none() && !path.exists() {
+            Ok(None)
+        } else if variable(env, "RELX_REPLACE_OS_VARS").is_some_and(|value| !value.is_empty()) {
+            filled(&path)
+        } else {
+            read(&path).map(Some)
+        }
+    }
+}
+
+/// Replaces `${NAME}` and `${NAME:-default}`.
+fn substitute(mut text: &str, env: &[(OsString, EnvValue)]) -> String {
+    let mut result = String::new();
+    while let Some((before, rest)) = text.split_once("${")
+        && let Some((name, rest)) = rest.split_once('}')
+    {
+        let (name, default) = name.split_once(":-").unwrap_or((name, ""));
+        let value = variable(env, name).filter(|value| !value.is_empty()).unwrap_or_else(|| default.into());
+        result.extend([before, &value.to_string_lossy()]);
+        text = rest;
+    }
+    result + text
+}

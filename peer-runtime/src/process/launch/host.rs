@@ -1,0 +1,170 @@
+//! The command lines that start a relay on another host.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
+mod container;
+mod flags;
+mod proxy_shell;
+mod slurm;
+
+pub(crate) use proxy_shell::become_shell_if_asked;
+
+use crate::api::ip;
+use crate::api::options::{EnvValue, Host, Launcher};
+use crate::os::loader::{EXECUTABLE, PORTABLE};
+use crate::process::client::{Output, SpawnRequest};
+use crate::protocol::wire::relay::{PROBE, RELAY};
+
+/// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
+const SSH_CONNECT: Duration = Duration::from_secs(5);
+
+/// What the relay's host prints if it needs a file, before it reads that from standard input.
+pub(crate) const NEEDS: &str = "peer needs a file for ";
+/// The beginning of the line in which a guard reports a failed removal.
+pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
+
+/// The executable that runs on the host: this one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Executable<'a> {
+    /// The folder of its copy for containers. Empty for other hosts.
+    pub(crate) folder: &'a Path,
+    pub(crate) build: u128,
+}
+
+/// Refuses arguments of the user that cannot be honoured.
+pub(super) fn check(host: &Host) -> Result<(), String> {
+    match host.launcher {
+        Launcher::Container(..) => container::check(host),
+        Launcher::Srun => slurm::check(host),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the arguments of the user choose the working directory on the host.
+pub(crate) fn sets_directory(host: &Host) -> bool {
+    match host.launcher {
+        Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
+        // Without `--chdir`, Slurm enters the directory of the origin itself.
+        Launcher::Srun => true,
+        _ => false,
+    }
+}
+
+/// Whether the arguments of the user set this variable on the host.
+pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
+    let set = match host.launcher {
+        Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
+        Launcher::Srun => flags::values(host, &["--export"]).into_iter().flat_map(|list| list.split(',')).collect(),
+        _ => Vec::new(),
+    };
+    let is_it = |variable: &str| variable.trim_start().split('=').next() == Some(name);
+    let is_in = |file| std::fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_it));
+    set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
+}
+
+/// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
+pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
+    // No other host has this name. It is also that in the network.
+    let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
+    let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
+    let guard = |script: &str| {
+        let script = [include_str!("host/guard.sh"), script].concat();
+        words(&["sh", "-c", &script, "sh", &std::process::id().to_string(), &name])
+    };
+    let (script, given) = (script(executable), host.args.clone());
+    // A launcher may pass its environment on, and this is the address of this machine.
+    let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
+    let parts = match &host.launcher {
+        Launcher::Here | Launcher::Placed => unreachable!("`place` has removed this host from the options"),
+        Launcher::Ssh(destination) => {
+            env.extend(proxy_shell::variables());
+            let timeout = if host.chosen_timeout().is_some() { 0 } else { SSH_CONNECT.as_secs() };
+            let shell = words(&["sh", "-c", include_str!("host/ssh.sh"), "sh"]);
+            // The login shell reads the command.
+            vec![
+                shell,
+                vec![destination.clone()],
+                words(&[&format!("exec sh -c '{script}'"), &timeout.to_string()]),
+                given,
+            ]
+        }
+        Launcher::Container(engine, image) => {
+            let args = container::args(host, image, executable.folder, &name, peer);
+            vec![guard(include_str!("host/container.sh")), vec![image.clone(), engine.into()], args]
+        }
+        Launcher::Srun => {
+            env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));
+            vec![guard(include_str!("host/job.sh")), words(&["srun"]), slurm::args(host, &name, &script)]
+        }
+        Launcher::Kubectl(pod) => {
+            vec![words(&["kubectl", "exec", "--stdin"]), given, vec![pod.clone()], words(&["--", "sh", "-c", &script])]
+        }
+        Launcher::PodTemplate(template) => {
+            vec![guard(include_str!("host/pod.sh")), vec![template.clone(), script.into()], given]
+        }
+        Launcher::Command(command) => {
+            vec![vec![host.program().into()], command.args.clone(), given, words(&["sh", "-c", &script])]
+        }
+    };
+    let mut args = parts.concat();
+    let program = args.remove(0).into();
+    SpawnRequest { program, arg0: None, args, env, current_dir: None, output: Output::Separate }
+}
+
+/// The script that starts the relay on a host, as one line.
+fn script(executable: Executable<'_>) -> String {
+    let lines = include_str!("host/start.sh").lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    let values = [
+        ("@BUILD@", &*format!("{:032x}", executable.build)),
+        ("@EXECUTABLE@", EXECUTABLE),
+        ("@NEEDS@", NEEDS),
+        ("@PORTABLE@", PORTABLE),
+        ("@PROBE@", PROBE),
+        ("@RELAY@", RELAY),
+    ];
+    values.iter().fold(lines.collect::<Vec<_>>().join(" "), |script, (name, value)| script.replace(name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_launcher_has_its_command_line() {
+        let executable = Executable { folder: Path::new("/t/suite"), build: 7 };
+        let expected = [
+            (Host::ssh("admin@db1").args(["-p", "2222"]), "|admin@db1|exec sh -c 'SCRIPT'|5|-p|2222"),
+            (
+                Host::docker("debian").args(["--network=lab"]),
+                "|docker|run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name=NAME|--hostname=NAME|--network=lab|",
+            ),
+            (Host::podman("debian"), "|--entrypoint=/peer-portable/ld.so|debian|--library-path|/peer-portable|"),
+            (
+                Host::srun(["--partition=test"]),
+                "|srun|--unbuffered|--nodes=1|--ntasks=1|--job-name|NAME|--overlap|--partition=test|sh|-c|SCRIPT",
+            ),
+            (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl|exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
+            (Host::command(("lxc", ["exec", "db1", "--"])), "lxc|exec|db1|--|sh|-c|SCRIPT"),
+        ];
+        for (host, part) in expected {
+            let request = connector(&host, executable, "db-1");
+            let args: Vec<_> = request.args.iter().map(|word| word.to_str().unwrap()).collect();
+            let name = args.iter().find(|word| word.starts_with("peer-")).unwrap_or(&"NAME");
+            let line = format!("{}|{}", request.program.display(), args.join("|"));
+            let line = line.replace(&script(executable), "SCRIPT").replace(name, "NAME");
+            assert!(line.contains(part), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_login_shell_can_pass_the_script_on() {
+        let executable = Executable { folder: Path::new(""), build: 7 };
+        assert!(!script(executable).contains(['\'', '\n']));
+    }
+}

@@ -1,0 +1,67 @@
+//! The arguments of `docker run` and `podman run`.
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+
+use super::flags;
+use crate::api::options::Host;
+use crate::os;
+use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
+use crate::protocol::wire::relay::{PORTABLE_RELAY, SPARE_DIRECTORY};
+
+pub(super) fn check(host: &Host) -> Result<(), String> {
+    flags::refuse(host, &["--entrypoint"], "the options `program` and `exec` choose what runs in the container")?;
+    flags::refuse(
+        host,
+        &["--detach", "-d", "-id", "-td", "-itd", "-tid"],
+        "standard input and output are the connection to the container",
+    )
+}
+
+/// `folder` has the portable copy of this executable.
+pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: &str) -> Vec<OsString> {
+    let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"].map(Into::into).into();
+    args.extend([format!("--label=peer={peer}").into(), format!("--name={name}").into()]);
+    // The engine refuses a host name for a container that shares one.
+    let joins = flags::values(host, &["--network", "--net"]).iter().any(|network| network.starts_with("container:"));
+    if !joins && !flags::has(host, &["--uts", "--pod"]) {
+        // A network resolves the names of containers. A host name has at most 63 bytes.
+        let chosen = flags::values(host, &["--name"]).pop().filter(|chosen| chosen.len() < 64);
+        args.push(format!("--hostname={}", chosen.unwrap_or(name)).into());
+    }
+    // The last value of a flag counts.
+    args.extend(host.args.iter().cloned());
+    args.push(format!("--label=peer.host={name}").into());
+    args.push(format!("--tmpfs={SPARE_DIRECTORY}:exec,mode=1777").into());
+    args.push(mount(folder, Path::new("/sys/fs/selinux/enforce").exists()));
+    let executable = format!("{PORTABLE}/{EXECUTABLE}");
+    if os::libraries().is_empty() {
+        args.extend([format!("--entrypoint={executable}").into(), image.into()]);
+    } else {
+        // `--env` would replace the library path of the image.
+        args.extend([format!("--entrypoint={PORTABLE}/{LOADER}").into(), image.into()]);
+        args.extend(["--library-path", PORTABLE, &executable].map(OsString::from));
+    }
+    args.push(PORTABLE_RELAY.into());
+    args
+}
+
+fn mount(folder: &Path, has_selinux: bool) -> OsString {
+    let (before, after) = match has_selinux {
+        // Docker labels the files only with `--volume`.
+        true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
+        // This fails clearly if the daemon does not see the folder. In quotes, since commas separate the fields.
+        false => (format!("--mount=type=bind,readonly,target={PORTABLE},\"source="), "\"".to_owned()),
+    };
+    [before.as_ref(), folder.as_os_str(), after.as_ref()].into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selinux_gets_a_shared_label() {
+        assert_eq!(mount(Path::new("/t/copy"), true), "--volume=/t/copy:/peer-portable:ro,z");
+    }
+}

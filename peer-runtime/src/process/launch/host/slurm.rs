@@ -1,0 +1,33 @@
+//! The arguments of `srun`.
+
+use std::ffi::OsString;
+
+use super::flags;
+use crate::api::options::Host;
+
+/// These variables would change or redirect the streams that are the connection to the job.
+pub(super) const UNSET: [&str; 4] = ["SLURM_LABELIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE", "SLURM_STDERRMODE"];
+
+pub(super) fn check(host: &Host) -> Result<(), String> {
+    for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
+        if flags::values(host, &names).iter().any(|count| !matches!(*count, "1" | "1-1")) {
+            flags::refuse(host, &names, "each peer is one task on one machine; `--cpus-per-task` gives it processors")?;
+        }
+    }
+    let streams = ["--label", "-l", "--input", "-i", "--output", "-o", "--pty"];
+    flags::refuse(host, &streams, "standard input and output are the connection to the job")
+}
+
+pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
+    // Without `--unbuffered`, it passes on whole lines only.
+    let mut args: Vec<OsString> =
+        ["--unbuffered", "--nodes=1", "--ntasks=1", "--job-name", name].map(Into::into).into();
+    // In an allocation, the first step would take all processors. `srun` refuses both flags together.
+    if !flags::has(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
+        args.push("--overlap".into());
+    }
+    // The last value of a flag counts.
+    args.extend(host.args.iter().cloned());
+    args.extend(["sh", "-c", script].map(OsString::from));
+    args
+}

@@ -1,0 +1,49 @@
+//! The frames of a Rust node over distribution. A process on each side sends them to the other one, as binaries. An empty
+//! binary ends a direction.
+
+use std::io;
+use std::os::unix::net::UnixStream as Blocking;
+
+use tokio::net::UnixStream;
+
+use super::packets::write_all;
+use crate::distribution::{Event, Member, Process};
+use crate::protocol::link::reader::Reader;
+use crate::term::reader::{self, Token};
+use crate::term::{Pid, writer};
+use crate::util::timeouts::Deadline;
+
+/// The most bytes in one message.
+const CHUNK: usize = 64 << 10;
+
+/// Sends what arrives on `socket` to a process. At the end of the socket, closes this direction.
+pub(crate) async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()> {
+    let (socket, mut buffer) = (Reader::new(socket.into())?, vec![0; CHUNK]);
+    while let bytes @ 1.. = socket.read(&mut buffer).await? {
+        send_binary(&buffer[..bytes], member, to).await;
+        // A node that sends without pause must not keep the I/O thread busy.
+        tokio::task::yield_now().await;
+    }
+    send_binary(&[], member, to).await;
+    Ok(())
+}
+
+async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
+    let mut message = Vec::new();
+    writer::binary(&mut message, bytes);
+    member.send_and_flush(to, message).await;
+}
+
+/// Writes what `process` receives to `socket`, until the other side closes this direction. Fails if the process that it
+/// monitors is down.
+pub(crate) async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
+    let socket = UnixStream::from_std(socket.try_clone()?)?;
+    while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await {
+        match reader::Reader::new(&message).next() {
+            Ok(Token::Binary([])) => return Ok(()),
+            Ok(Token::Binary(bytes)) => write_all(&socket, bytes).await?,
+            _ => break,
+        }
+    }
+    Err(io::ErrorKind::ConnectionAborted.into())
+}

@@ -1,0 +1,300 @@
+//! The node's end of a control connection. It reads and writes on threads of its own, so that the node can always
+//! answer.
+
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::OwnedFd;
+use std::sync::MutexGuard;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use socket2::SockRef;
+
+use crate::protocol::wire::frame::{Item, Stream};
+use crate::util::mutex::{Condvar, Mutex};
+use crate::util::threads;
+use crate::util::timeouts::Deadline;
+
+/// Replies that wait for the next one are sent at the latest when the queue has this many bytes.
+const HELD: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Incoming {
+    pub(crate) fd: OwnedFd,
+    pub(crate) stream: Stream,
+}
+
+impl Incoming {
+    /// Reads more bytes, and returns their number; 0 at the end of the connection and after an error.
+    pub(crate) fn fill(&mut self) -> usize {
+        loop {
+            match rustix::io::read(&self.fd, self.stream.spare()) {
+                Ok(bytes) => {
+                    self.stream.filled(bytes);
+                    return bytes;
+                }
+                Err(rustix::io::Errno::INTR) => {}
+                Err(_) => return 0,
+            }
+        }
+    }
+
+    /// Acknowledges messages that have no reply, if the other end holds back its next message until then. A reply
+    /// acknowledges its call by itself.
+    pub(crate) fn acknowledge(&self) {
+        #[cfg(feature = "erlang")]
+        if self.stream.is_delayed() {
+            acknowledge(&self.fd);
+        }
+    }
+
+    /// Waits for the next frame. Returns `None` at the end of the connection, and after bytes that are not a frame.
+    pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
+        loop {
+            match self.stream.next() {
+                Ok(Some(Item::Frame(frame))) => return Some(frame.to_vec()),
+                Ok(Some(Item::Console(_))) | Err(_) => return None,
+                Ok(None) => {}
+            }
+            if self.fill() == 0 {
+                return None;
+            }
+        }
+    }
+}
+
+/// Acknowledges what a TCP connection has received. Erlang holds back its next message until then, and the kernel would wait
+/// 40 ms. The setting lasts for one read.
+#[cfg(feature = "erlang")]
+pub(crate) fn acknowledge(socket: &OwnedFd) {
+    // Fails if the connection has ended, which the next read reports.
+    let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
+}
+
+/// The sending end. If several threads send at the same time, the first one writes for all of them.
+#[derive(Debug)]
+pub(crate) struct Outgoing {
+    fd: OwnedFd,
+    state: Mutex<SendQueue>,
+    /// Notified when no thread sends.
+    idle: Condvar,
+    /// Called when the connection is lost.
+    lost: fn() -> !,
+    /// Set if the origin speaks OTP's dialect.
+    #[cfg(feature = "erlang")]
+    otp: std::sync::OnceLock<crate::protocol::erlang::wire::Encoder>,
+}
+
+#[derive(Debug, Default)]
+struct SendQueue {
+    queue: Vec<u8>,
+    sending: bool,
+    /// Threads that wait for the end of `sending`.
+    waiting: usize,
+    /// The last message is queued: later ones are dropped.
+    finished: bool,
+}
+
+impl Outgoing {
+    pub(crate) fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
+        Self {
+            fd,
+            lost,
+            state: Mutex::default(),
+            idle: Condvar::new(),
+            #[cfg(feature = "erlang")]
+            otp: std::sync::OnceLock::new(),
+        }
+    }
+
+    /// Translates everything from here on.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn speak_otp(&self, encoder: crate::protocol::erlang::wire::Encoder) {
+        // Called once, before anything is sent.
+        let _ = self.otp.set(encoder);
+    }
+
+    /// Queues what `write` appends; the next [`flush`](Self::flush) sends it. Returns false if the queue is too long to
+    /// wait for that.
+    pub(crate) fn hold(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+        let mut state = self.state.lock();
+        if !state.finished {
+            write(&mut state.queue);
+        }
+        state.queue.len() < HELD
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.state.lock().queue.is_empty()
+    }
+
+    /// Sends the queue, or leaves it to the thread that is sending. Waits while the queue is too long: this slows down
+    /// a thread that sends faster than the origin reads.
+    pub(crate) fn flush(&self) {
+        let mut state = self.state.lock();
+        while state.sending && state.queue.len() > HELD {
+            state = self.wait_idle(state);
+        }
+        self.send_all(state);
+    }
+
+    /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never waits for another
+    /// thread.
+    pub(crate) fn flush_if_idle(&self) {
+        self.send_all(self.state.lock());
+    }
+
+    /// Does what [`flush_if_idle`](Self::flush_if_idle) does, for the thread that has to read next.
+    pub(crate) fn flush_before_read(&'static self) {
+        #[cfg(feature = "erlang")]
+        if let Some(encoder) =
+            self.otp.get().filter(|encoder| encoder.framing == crate::protocol::erlang::wire::Framing::Length)
+        {
+            return self.flush_without_blocking(*encoder);
+        }
+        self.flush_if_idle();
+    }
+
+    /// Leaves to a new thread what the socket does not take at once. OTP's origin does not read while its own write
+    /// blocks, so both sides would wait for ever.
+    #[cfg(feature = "erlang")]
+    fn flush_without_blocking(&'static self, encoder: crate::protocol::erlang::wire::Encoder) {
+        let mut state = self.state.lock();
+        if state.sending || state.finished || state.queue.is_empty() {
+            return;
+        }
+        let bytes = encoder.encode(&state.queue);
+        state.queue.clear();
+        // The thread notices a lost connection.
+        let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
+        state.sending = sent < bytes.len();
+        let send_rest = move || {
+            self.write_bytes(&bytes[sent..]);
+            self.state.lock().sending = false;
+            self.idle.notify_all();
+            self.flush_if_idle();
+        };
+        if state.sending && threads::spawn("peer-send", send_rest).is_err() {
+            (self.lost)();
+        }
+    }
+
+    /// Sends the queue and `last`, and drops later messages. Waits at most until `deadline`: the origin may not read.
+    pub(crate) fn finish(&'static self, last: &[u8], deadline: Deadline) {
+        let mut state = self.state.lock();
+        if !state.finished {
+            state.queue.extend_from_slice(last);
+            state.finished = true;
+        }
+        drop(state);
+        // A write may block for ever, so another thread does it. If no thread can be started, this one has to write.
+        if threads::spawn("peer-last", || self.drain()).is_err() {
+            self.drain();
+        }
+        let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
+        self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
+        // An exit with unread input resets a TCP connection, and the kernel drops what it has not sent. With this option,
+        // the socket is writable when nothing is left. Other descriptors do not have the option.
+        if SockRef::from(&self.fd).set_tcp_notsent_lowat(1).is_ok() {
+            let left = Timespec::try_from(deadline.left()).ok();
+            let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
+        }
+    }
+
+    /// Sends until the queue is empty, including what other threads add.
+    fn drain(&self) {
+        loop {
+            let mut state = self.state.lock();
+            while state.sending {
+                state = self.wait_idle(state);
+            }
+            if state.queue.is_empty() {
+                return;
+            }
+            self.send_all(state);
+        }
+    }
+
+    fn wait_idle<'a>(&self, mut state: MutexGuard<'a, SendQueue>) -> MutexGuard<'a, SendQueue> {
+        state.waiting += 1;
+        state = self.idle.wait(state);
+        state.waiting -= 1;
+        state
+    }
+
+    /// Sends until the queue is empty, or until another thread waits to continue. Does nothing if another thread is
+    /// sending.
+    fn send_all<'a>(&'a self, mut state: MutexGuard<'a, SendQueue>) {
+        if state.sending || state.queue.is_empty() {
+            return;
+        }
+        state.sending = true;
+        let mut bytes = Vec::new();
+        while !state.queue.is_empty() {
+            std::mem::swap(&mut bytes, &mut state.queue);
+            drop(state);
+            self.write_all(&bytes);
+            bytes.clear();
+            state = self.state.lock();
+            if state.queue.is_empty() && bytes.capacity() <= HELD {
+                // The next sender needs no new buffer.
+                std::mem::swap(&mut bytes, &mut state.queue);
+            }
+            if state.waiting > 0 {
+                break;
+            }
+        }
+        state.sending = false;
+        // `finish` waits, too. Each notification is a system call.
+        let is_awaited = state.waiting > 0 || state.finished;
+        drop(state);
+        if is_awaited {
+            self.idle.notify_all();
+        }
+    }
+
+    /// Writes all bytes. After an error the connection is lost: the origin cannot read anything after half a frame.
+    fn write_all(&self, bytes: &[u8]) {
+        #[cfg(feature = "erlang")]
+        if let Some(encoder) = self.otp.get() {
+            return self.write_bytes(&encoder.encode(bytes));
+        }
+        self.write_bytes(bytes);
+    }
+
+    fn write_bytes(&self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            match rustix::io::write(&self.fd, bytes) {
+                Ok(written) => bytes = &bytes[written..],
+                Err(rustix::io::Errno::INTR) => {}
+                Err(_) => (self.lost)(),
+            }
+        }
+    }
+}
+
+/// Connects to the first address that answers before `deadline`. A connection without data for `silence` counts as
+/// closed.
+pub(crate) fn connect(
+    addresses: &[SocketAddr],
+    deadline: Deadline,
+    silence: Option<Duration>,
+) -> io::Result<(OwnedFd, OwnedFd)> {
+    let mut failed = io::Error::other("the origin sent no address");
+    for (index, address) in addresses.iter().enumerate() {
+        // An address that does not answer leaves time for the others.
+        let others = u32::try_from(addresses.len() - index).unwrap_or(1);
+        match TcpStream::connect_timeout(address, deadline.left() / others) {
+            Ok(stream) => {
+                stream.set_nodelay(true)?;
+                stream.set_read_timeout(silence)?;
+                stream.set_write_timeout(silence)?;
+                let read = OwnedFd::from(stream);
+                let write = read.try_clone()?;
+                return Ok((read, write));
+            }
+            Err(error) => failed = io::Error::new(error.kind(), format!("{address}: {error}")),
+        }
+    }
+    Err(failed)
+}

@@ -1,0 +1,187 @@
+//! The origin's sending end. If nothing is queued, the sending thread writes its frame itself, so that a call wakes no
+//! other thread. The I/O thread writes what the kernel does not accept at once.
+
+use std::io;
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::sync::Notify;
+
+use crate::os;
+use crate::util::mutex::Mutex;
+
+/// How many frames senders write themselves until something arrives from the peer. The I/O thread writes further
+/// frames, many at once.
+const ALONE: usize = 2;
+
+/// An empty queue with a larger capacity is freed.
+const KEPT: usize = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    state: Mutex<OutboxState>,
+    /// Notified when [`Outbox::drive`] has something to do.
+    left: Notify,
+    /// Set if the peer speaks OTP's dialect.
+    #[cfg(feature = "erlang")]
+    otp: std::sync::OnceLock<crate::protocol::erlang::wire::Encoder>,
+}
+
+#[derive(Debug, Default)]
+struct OutboxState {
+    /// Bytes that are not written yet. While there are any, only the I/O thread writes.
+    queue: Vec<u8>,
+    /// How many bytes of the queue are written already.
+    sent: usize,
+    sink: Sink,
+    /// Frames that senders wrote themselves since something last arrived from the peer.
+    unheard: usize,
+    /// Further frames are refused. The connection closes when the queue is empty.
+    finishing: bool,
+}
+
+#[derive(Debug, Default)]
+enum Sink {
+    /// Not connected yet: frames wait.
+    #[default]
+    Pending,
+    Open(Arc<AsyncFd<OwnedFd>>),
+    Closed,
+}
+
+impl Outbox {
+    /// Connects the outbox to a non-blocking descriptor.
+    pub(crate) fn open(&self, fd: OwnedFd) -> io::Result<()> {
+        let sink = Arc::new(os::watch(fd, Interest::WRITABLE)?);
+        let mut state = self.state.lock();
+        if !matches!(state.sink, Sink::Closed) {
+            state.sink = Sink::Open(sink);
+        }
+        drop(state);
+        self.left.notify_one();
+        Ok(())
+    }
+
+    /// Closes the connection, and drops what was not sent.
+    pub(crate) fn close(&self) {
+        let mut state = self.state.lock();
+        if let Sink::Open(sink) = std::mem::replace(&mut state.sink, Sink::Closed) {
+            // Closing this descriptor does not end a socket, which has other descriptors. Fails for a pipe, which has
+            // none.
+            let _ = SockRef::from(sink.get_ref()).shutdown(Shutdown::Both);
+        }
+        state.queue = Vec::new();
+        state.sent = 0;
+        drop(state);
+        self.left.notify_one();
+    }
+
+    /// Closes the connection when the queue is sent, and refuses further frames.
+    pub(crate) fn finish(&self) {
+        self.state.lock().finishing = true;
+        self.left.notify_one();
+    }
+
+    /// Translates all frames from here on.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn speak_otp(&self, encoder: crate::protocol::erlang::wire::Encoder) {
+        // Called once, before anything is sent.
+        let _ = self.otp.set(encoder);
+    }
+
+    /// Sends a frame after all earlier ones. Returns false if the connection is closed.
+    pub(crate) fn send(&self, frame: &[u8]) -> bool {
+        #[cfg(feature = "erlang")]
+        if let Some(encoder) = self.otp.get() {
+            return self.send_bytes(&encoder.encode(frame));
+        }
+        self.send_bytes(frame)
+    }
+
+    fn send_bytes(&self, frame: &[u8]) -> bool {
+        let mut state = self.state.lock();
+        let written = match &state.sink {
+            Sink::Closed => return false,
+            _ if state.finishing => return false,
+            Sink::Open(sink) if state.queue.is_empty() && state.unheard < ALONE => {
+                let written = write(sink.get_ref(), frame);
+                state.unheard += 1;
+                written
+            }
+            _ => 0,
+        };
+        if written < frame.len() {
+            state.queue.extend_from_slice(&frame[written..]);
+            drop(state);
+            self.left.notify_one();
+        }
+        true
+    }
+
+    pub(crate) fn heard(&self) {
+        self.state.lock().unheard = 0;
+    }
+
+    /// Sends what is queued, until the connection is closed.
+    pub(crate) async fn drive(&self) {
+        loop {
+            loop {
+                let sink = {
+                    let state = self.state.lock();
+                    match &state.sink {
+                        Sink::Closed => return,
+                        Sink::Open(sink) if !state.queue.is_empty() => Arc::clone(sink),
+                        Sink::Open(_) if state.finishing => {
+                            drop(state);
+                            return self.close();
+                        }
+                        _ => break,
+                    }
+                };
+                let Ok(mut ready) = sink.writable().await else { return };
+                let mut state = self.state.lock();
+                let written = write(sink.get_ref(), &state.queue[state.sent..]);
+                state.sent += written;
+                if state.sent > KEPT {
+                    // The queue may never be empty.
+                    let sent = std::mem::take(&mut state.sent);
+                    state.queue.drain(..sent);
+                }
+                if state.sent < state.queue.len() {
+                    // The kernel accepts no more at the moment.
+                    ready.clear_ready();
+                    continue;
+                }
+                // A cast gets no reply that would reset the count, so an empty queue resets it, too.
+                state.unheard = 0;
+                state.sent = 0;
+                if state.queue.capacity() > KEPT {
+                    state.queue = Vec::new();
+                }
+                state.queue.clear();
+            }
+            self.left.notified().await;
+        }
+    }
+}
+
+/// Writes `bytes`, and returns how many the kernel accepted. Returns all if the reader is gone: the receiving end
+/// reports that.
+fn write(fd: &OwnedFd, bytes: &[u8]) -> usize {
+    let mut written = 0;
+    while written < bytes.len() {
+        match rustix::io::write(fd, &bytes[written..]) {
+            Ok(0) => break,
+            Ok(more) => written += more,
+            Err(rustix::io::Errno::INTR) => {}
+            Err(rustix::io::Errno::AGAIN) => break,
+            // The connection is lost, and these bytes with it.
+            Err(_) => return bytes.len(),
+        }
+    }
+    written
+}

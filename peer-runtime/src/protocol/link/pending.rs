@@ -1,0 +1,72 @@
+//! Callers on a TCP port whose handshake is not finished.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use super::handshake::{Authenticated, Handshake, Progress};
+use crate::util::io_thread::{self, Pending};
+use crate::util::timeouts::Deadline;
+
+/// From the connection of a TCP caller until it has proved that it is the peer.
+const PROOF: Duration = Duration::from_secs(5);
+
+/// The most handshakes at the same time. Further callers wait in the kernel's queue. The peer sends its hello as soon
+/// as it has connected, so only strangers that send nothing hold a place, each for [`PROOF`] at most.
+const MOST: usize = 16;
+
+/// The handshakes that are not finished. Dropping it closes their connections.
+#[derive(Default)]
+pub(super) struct PendingHandshakes(Pending<Option<Authenticated>>);
+
+impl PendingHandshakes {
+    pub(super) fn is_full(&self) -> bool {
+        self.0.len() >= MOST
+    }
+
+    /// Begins a handshake, which fails after [`PROOF`].
+    pub(super) fn begin(&mut self, socket: OwnedFd, token: [u8; 32]) -> io::Result<()> {
+        let socket = TcpStream::from_std(socket.into())?;
+        self.0.push(Box::pin(async move {
+            io_thread::within(Deadline::after(PROOF), authenticate(socket, token)).await.flatten()
+        }));
+        Ok(())
+    }
+
+    /// Waits until a handshake ends, and returns the peer if it has succeeded. The outer `None` means that there is no
+    /// handshake.
+    pub(super) async fn next(&mut self) -> Option<Option<Authenticated>> {
+        io_thread::next(&mut self.0).await
+    }
+}
+
+async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<Authenticated> {
+    let mut handshake = Handshake::new();
+    loop {
+        let bytes = read(&socket, handshake.spare()).await?;
+        handshake.filled(bytes);
+        match handshake.check(&token) {
+            Progress::Proved(hello) => {
+                let socket = socket.into_std().ok()?.into();
+                return Some(Authenticated { socket, stream: handshake.into_stream(), hello });
+            }
+            Progress::Refused => return None,
+            Progress::Unfinished => {}
+        }
+    }
+}
+
+/// Waits for bytes, and reads what fits. Returns `None` at the end of the connection and after an error.
+async fn read(socket: &TcpStream, buffer: &mut [u8]) -> Option<usize> {
+    loop {
+        socket.readable().await.ok()?;
+        match socket.try_read(buffer) {
+            Ok(0) => return None,
+            Ok(bytes) => return Some(bytes),
+            Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+            Err(_) => return None,
+        }
+    }
+}

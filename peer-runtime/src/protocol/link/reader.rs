@@ -1,0 +1,68 @@
+//! The origin's receiving end of a connection or a console.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::os;
+
+/// A non-blocking descriptor that the I/O thread reads.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    fd: AsyncFd<OwnedFd>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Read {
+    Bytes(usize),
+    Nothing,
+    End,
+}
+
+impl Reader {
+    pub(crate) fn new(fd: OwnedFd) -> io::Result<Self> {
+        Ok(Self { fd: os::watch(fd, Interest::READABLE)? })
+    }
+
+    /// Waits for bytes, and reads what fits. Returns 0 at the end.
+    pub(crate) async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let mut ready = self.fd.readable().await?;
+            match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
+                Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
+                Ok(Ok(bytes)) => {
+                    // A read that does not fill the buffer has emptied the descriptor. The next read waits for an
+                    // event, which comes after the events of other descriptors. So the output of a function is read
+                    // before its reply.
+                    if (1..buffer.len()).contains(&bytes) {
+                        ready.clear_ready();
+                    }
+                    return Ok(bytes);
+                }
+                Ok(error) => return error,
+                Err(_would_block) => {}
+            }
+        }
+    }
+
+    /// Acknowledges what has been read, as [`blocking::acknowledge`](super::blocking::acknowledge) does.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn acknowledge(&self) {
+        super::blocking::acknowledge(self.fd.get_ref());
+    }
+
+    /// Reads what has arrived, without waiting.
+    pub(crate) fn read_now(&self, buffer: &mut [u8]) -> Read {
+        loop {
+            return match rustix::io::read(&self.fd, &mut *buffer) {
+                Ok(0) => Read::End,
+                Ok(bytes) => Read::Bytes(bytes),
+                Err(rustix::io::Errno::INTR) => continue,
+                Err(rustix::io::Errno::AGAIN) => Read::Nothing,
+                Err(_) => Read::End,
+            };
+        }
+    }
+}

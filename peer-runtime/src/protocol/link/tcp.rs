@@ -1,0 +1,170 @@
+//! The origin's side of TCP control connections: it listens, and accepts only the peer.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::SocketFlags;
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use super::handshake::{Authenticated, Hello};
+use super::pending::PendingHandshakes;
+use super::reader::Reader;
+use crate::api::options::Connection;
+use crate::os;
+use crate::protocol::wire::frame::Stream;
+use crate::util::timeouts::{ACCEPT_AGAIN, Deadline};
+
+/// From the first TCP connection that could not be accepted until the origin gives up on the peer.
+const ACCEPT: Duration = Duration::from_secs(2);
+
+/// The length of the kernel's queue of callers. A caller that finds it full tries again only after a second.
+const QUEUE: i32 = 4096;
+
+/// A TCP port on which the origin waits for one peer.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    socket: AsyncFd<OwnedFd>,
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Whether a connection to this port can be half-open, and needs heartbeats. A loopback connection cannot.
+    pub(crate) heartbeat: bool,
+}
+
+/// The connection of the peer, with what it has sent so far.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(crate) reader: Reader,
+    pub(crate) write: OwnedFd,
+    pub(crate) stream: Stream,
+    pub(crate) hello: Hello,
+}
+
+impl Listener {
+    /// Listens on the port of `connection`; `None` for standard input and output. Call it on the I/O thread.
+    pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
+        let address = match connection {
+            Connection::StandardIo => return Ok(None),
+            #[cfg(feature = "erlang")]
+            Connection::Distribution => return Ok(None),
+            Connection::Tcp(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
+            Connection::TcpAt(ip, port) => SocketAddr::new(ip, port),
+        };
+        let socket = TcpListener::bind(address)?;
+        SockRef::from(&socket).listen(QUEUE)?;
+        socket.set_nonblocking(true)?;
+        let local = socket.local_addr()?;
+        let addresses = reachable(local.ip()).into_iter().map(|ip| SocketAddr::new(ip, local.port())).collect();
+        Ok(Some(Self {
+            socket: os::watch(socket.into(), Interest::READABLE)?,
+            addresses,
+            heartbeat: !local.ip().is_loopback(),
+        }))
+    }
+
+    /// Waits for the caller that proves with `token` that it is the peer. Several handshakes run concurrently.
+    pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Caller, AcceptError> {
+        let mut pending = PendingHandshakes::default();
+        let mut pause = None;
+        // Set while callers wait but cannot be accepted: when to give up.
+        let mut failing: Option<Deadline> = None;
+        loop {
+            let next = async {
+                if let Some(pause) = pause {
+                    Deadline::after(pause).passed().await;
+                }
+                self.arrival().await
+            };
+            tokio::select! {
+                biased;
+                Some(ended) = pending.next() => if let Some(peer) = ended {
+                    return admit(peer, limit);
+                },
+                arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
+                    Ok(()) => (failing, pause) = (None, None),
+                    Err(error) => {
+                        // Most likely this process has too few descriptors. The pause gives it time to close some.
+                        pause = Some(ACCEPT_AGAIN);
+                        // Without a free descriptor, `accept` fails even if no caller waits.
+                        failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
+                        if failing.is_some_and(|until| until.left().is_zero()) {
+                            return Err(AcceptError { error, _socket: None });
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Waits for the first connection from the process `pid` or one below it, and returns both of its ends. Others are
+    /// refused.
+    #[cfg(feature = "erlang")]
+    pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
+        loop {
+            let socket = self.arrival().await?;
+            if super::tcp_owner::is_of(&socket, pid) {
+                // Otherwise, a second reply waits 40 ms for the acknowledgement of the first one.
+                SockRef::from(&socket).set_tcp_nodelay(true)?;
+                let write = socket.try_clone()?;
+                return Ok((Reader::new(socket)?, write));
+            }
+        }
+    }
+
+    async fn arrival(&self) -> io::Result<OwnedFd> {
+        loop {
+            let mut ready = self.socket.readable().await?;
+            let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+            if let Ok(accepted) = ready.try_io(|socket| Ok(rustix::net::accept_with(socket, flags)?)) {
+                return accepted;
+            }
+        }
+    }
+
+    fn has_caller(&self) -> bool {
+        let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
+        // An error counts as a caller.
+        !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
+    }
+}
+
+/// The addresses at which a peer reaches a listener on `ip`. If it listens on all addresses, the peer may run elsewhere:
+/// then loopback comes last, since it is another machine's there.
+fn reachable(ip: IpAddr) -> Vec<IpAddr> {
+    if !ip.is_unspecified() {
+        return vec![ip];
+    }
+    let same_family = os::addresses().into_iter().filter(|other| other.is_ipv4() == ip.is_ipv4());
+    let (loopback, mut all): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
+    all.extend(loopback);
+    all
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // Closing is not enough: a process between fork and exec has a copy, and would keep the port open.
+        let _ = SockRef::from(&self.socket).shutdown(Shutdown::Both);
+    }
+}
+
+/// The error if the origin cannot accept the peer. It keeps the connection open: otherwise the peer would seem to have
+/// ended.
+#[derive(Debug)]
+pub(crate) struct AcceptError {
+    pub(crate) error: io::Error,
+    _socket: Option<OwnedFd>,
+}
+
+/// Makes the reading and the writing end of the peer's connection, for frames of at most `limit` bytes.
+fn admit(peer: Authenticated, limit: usize) -> Result<Caller, AcceptError> {
+    let Authenticated { socket, mut stream, hello } = peer;
+    stream.set_limit(limit);
+    let reader = SockRef::from(&socket).set_tcp_nodelay(true).and_then(|()| Reader::new(socket.try_clone()?));
+    match reader {
+        Ok(reader) => Ok(Caller { reader, write: socket, stream, hello }),
+        Err(error) => Err(AcceptError { error, _socket: Some(socket) }),
+    }
+}

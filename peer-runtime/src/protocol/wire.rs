@@ -1,0 +1,30 @@
+//! The protocol between an origin and its peers. Pure code: it does no I/O, and panics on no bytes.
+//!
+//! Both directions carry frames: four bytes of big-endian length, then a message. A message is a header ([`message`],
+//! postcard) and a payload, which is the rest of the frame, in an encoding of its own. On standard output, all bytes
+//! before [`MAGIC`] and after a [`message::ToOrigin::Bye`] are text for the console.
+//!
+//! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`, `Halt`, `Shutdown`,
+//! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`.
+//! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`, `Message`, `Note`, `Pong`,
+//! `Bye`, `Arrive`, `Withdraw`.
+
+pub(crate) mod first_edition;
+pub(crate) mod frame;
+pub(super) mod item;
+pub(crate) mod keeper;
+pub(crate) mod message;
+#[cfg(test)]
+mod pinned;
+#[cfg(feature = "hosts")]
+pub(crate) mod relay;
+
+/// The bytes that a peer sends before its first frame.
+pub(crate) const MAGIC: &[u8; 12] = b"\0\xffpeer-1\xfe\r\n\0";
+/// The version of the protocol. Increase it when the other side would misunderstand a change.
+pub(crate) const PROTOCOL: u32 = 1;
+/// The largest frame unless `frame_limit` says otherwise.
+pub(crate) const FRAME_LIMIT: usize = 64 << 20;
+
+#[cfg(test)]
+mod tests;

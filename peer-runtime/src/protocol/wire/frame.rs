@@ -1,0 +1,241 @@
+//! Frames: splits bytes into frames and console text, and encodes frames.
+
+use super::MAGIC;
+pub(crate) use super::item::{Item, TooLong};
+
+/// The size of the length before each frame, in bytes.
+const PREFIX: usize = 4;
+/// The size of a buffer at first, and again after a large frame.
+pub(crate) const ROOM: usize = 16 << 10;
+/// A larger buffer is freed when it is empty.
+const KEEP: usize = 4 << 20;
+
+/// The receiving end: bytes in, frames out.
+#[derive(Debug)]
+pub(crate) struct Stream {
+    buffer: Vec<u8>,
+    start: usize,
+    end: usize,
+    carries: Carries,
+    limit: usize,
+    /// Set if the other end speaks OTP's dialect.
+    #[cfg(feature = "erlang")]
+    otp: Option<Box<crate::protocol::erlang::wire::Decoder>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Carries {
+    /// Console text as far as [`MAGIC`], then frames.
+    TextThenFrames,
+    Frames,
+    /// Console text to the end, even if it contains [`MAGIC`].
+    Text,
+}
+
+impl Stream {
+    /// A stream that carries console text until [`MAGIC`].
+    pub(crate) fn text(limit: usize) -> Self {
+        Self {
+            buffer: vec![0; room(limit)],
+            start: 0,
+            end: 0,
+            carries: Carries::TextThenFrames,
+            limit,
+            #[cfg(feature = "erlang")]
+            otp: None,
+        }
+    }
+
+    /// A stream in OTP's dialect.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn otp(decoder: crate::protocol::erlang::wire::Decoder, limit: usize) -> Self {
+        let carries = if decoder.has_text() { Carries::Text } else { Carries::Frames };
+        Self { otp: Some(Box::new(decoder)), carries, ..Self::text(limit) }
+    }
+
+    /// A stream that carries frames from its first byte on.
+    pub(crate) fn frames(limit: usize) -> Self {
+        Self { carries: Carries::Frames, ..Self::text(limit) }
+    }
+
+    pub(crate) fn set_limit(&mut self, limit: usize) {
+        self.limit = limit;
+        if self.buffer.len() < room(limit) {
+            self.buffer.resize(room(limit), 0);
+        }
+    }
+
+    /// Makes the stream carry only console text from here on.
+    pub(crate) fn end_frames(&mut self) {
+        self.carries = Carries::Text;
+    }
+
+    pub(crate) fn spare(&mut self) -> &mut [u8] {
+        if self.start == self.end {
+            (self.start, self.end) = (0, 0);
+            if self.buffer.len() > KEEP {
+                self.buffer = vec![0; ROOM];
+            }
+        }
+        if self.end == self.buffer.len() {
+            if self.start > 0 {
+                self.buffer.copy_within(self.start..self.end, 0);
+                (self.start, self.end) = (0, self.end - self.start);
+            } else {
+                let larger = self.larger();
+                self.buffer.resize(larger, 0);
+            }
+        }
+        &mut self.buffer[self.end..]
+    }
+
+    /// The next size of a full buffer: what the frame needs, but at most 8 times what has arrived.
+    fn larger(&self) -> usize {
+        let has = self.buffer.len();
+        let promised = match self.buffer[self.start..self.end].first_chunk::<PREFIX>() {
+            Some(prefix) if self.carries == Carries::Frames => {
+                (u32::from_be_bytes(*prefix) as usize).saturating_add(PREFIX)
+            }
+            _ => 0,
+        };
+        promised.clamp(has * 2, has * 8)
+    }
+
+    /// Records that `bytes` bytes were written to [`spare`](Self::spare).
+    pub(crate) fn filled(&mut self, bytes: usize) {
+        self.end = (self.end + bytes).min(self.buffer.len());
+    }
+
+    /// The next item that has arrived completely.
+    pub(crate) fn next(&mut self) -> Result<Option<Item<'_>>, TooLong> {
+        #[cfg(feature = "erlang")]
+        if self.otp.is_some() {
+            return self.next_of_otp();
+        }
+        if self.carries != Carries::Frames
+            && let Some((start, end)) = self.text_range()
+        {
+            return Ok(Some(Item::Console(&self.buffer[start..end])));
+        }
+        if self.carries != Carries::Frames {
+            return Ok(None);
+        }
+        Ok(self.frame_range()?.map(|(start, end)| {
+            self.start = end;
+            Item::Frame(&self.buffer[start..end])
+        }))
+    }
+
+    /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does over TCP.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.otp.is_some() && self.carries == Carries::Frames
+    }
+
+    #[cfg(feature = "erlang")]
+    fn next_of_otp(&mut self) -> Result<Option<Item<'_>>, TooLong> {
+        let Some(decoder) = &mut self.otp else { return Ok(None) };
+        let (used, item) = decoder.next(&self.buffer[self.start..self.end], self.limit)?;
+        self.start += used;
+        Ok(item)
+    }
+
+    /// Whether [`next`](Self::next) has used all bytes that have arrived.
+    pub(crate) fn is_empty(&self) -> bool {
+        #[cfg(feature = "erlang")]
+        if self.otp.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
+            return false;
+        }
+        self.start == self.end
+    }
+
+    fn frame_range(&self) -> Result<Option<(usize, usize)>, TooLong> {
+        let bytes = &self.buffer[self.start..self.end];
+        let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX>() else { return Ok(None) };
+        let length = u32::from_be_bytes(*prefix) as usize;
+        if length > self.limit {
+            let start = String::from_utf8_lossy(&bytes[..bytes.len().min(60)]).into_owned();
+            return Err(TooLong { length, limit: self.limit, start });
+        }
+        let start = self.start + PREFIX;
+        Ok((rest.len() >= length).then_some((start, start + length)))
+    }
+
+    /// Takes the text up to the magic, and the magic.
+    fn text_range(&mut self) -> Option<(usize, usize)> {
+        let bytes = &self.buffer[self.start..self.end];
+        let from = self.start;
+        if self.carries == Carries::Text {
+            self.start = self.end;
+            return (!bytes.is_empty()).then_some((from, self.end));
+        }
+        let text = match bytes.windows(MAGIC.len()).position(|window| window == MAGIC) {
+            Some(at) => {
+                self.carries = Carries::Frames;
+                self.start += at + MAGIC.len();
+                at
+            }
+            None => {
+                // The magic may begin in the last bytes.
+                let longest = (MAGIC.len() - 1).min(bytes.len());
+                let entries = (1..=longest).rev().find(|&n| bytes.ends_with(&MAGIC[..n])).unwrap_or(0);
+                self.start = self.end - entries;
+                bytes.len() - entries
+            }
+        };
+        (text > 0).then_some((from, from + text))
+    }
+
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn room(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The text that is left at the end of the stream, without an incomplete frame.
+    pub(crate) fn rest(&mut self) -> &[u8] {
+        let start = std::mem::replace(&mut self.start, self.end);
+        if self.carries == Carries::Frames { &[] } else { &self.buffer[start..self.end] }
+    }
+}
+
+/// The size of a new buffer.
+fn room(limit: usize) -> usize {
+    limit.saturating_add(PREFIX).min(ROOM)
+}
+
+/// Splits the first frame from others that follow it.
+#[cfg(feature = "erlang")]
+pub(crate) fn split(frames: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (prefix, rest) = frames.split_first_chunk::<PREFIX>()?;
+    rest.split_at_checked(u32::from_be_bytes(*prefix) as usize)
+}
+
+/// Appends a frame whose content `write` appends. If the frame is longer than `limit`, the error is its length, and
+/// `out` is unchanged.
+pub(crate) fn append(out: &mut Vec<u8>, limit: usize, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), usize> {
+    let start = out.len();
+    begin(out);
+    write(out);
+    let fits = finish(&mut out[start..], limit);
+    if fits.is_err() {
+        out.truncate(start);
+    }
+    fits
+}
+
+/// Appends space for the length of a frame, whose content follows.
+pub(crate) fn begin(out: &mut Vec<u8>) {
+    out.extend_from_slice(&[0; PREFIX]);
+}
+
+/// Writes the length of `frame` at its beginning. If the frame is longer than `limit`, the error is its length.
+pub(crate) fn finish(frame: &mut [u8], limit: usize) -> Result<(), usize> {
+    let length = frame.len() - PREFIX;
+    match u32::try_from(length) {
+        Ok(prefix) if length <= limit => {
+            frame[..PREFIX].copy_from_slice(&prefix.to_be_bytes());
+            Ok(())
+        }
+        _ => Err(length),
+    }
+}

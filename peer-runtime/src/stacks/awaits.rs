@@ -1,0 +1,69 @@
+//! Finds out where a future waits.
+//!
+//! Whatever makes a future wait clones the waker, to wake it later. So one more poll shows the place, with the stack of
+//! that clone.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use tokio::sync::Notify;
+
+use crate::os;
+use crate::stacks::OwnStack;
+use crate::util::mutex::Mutex;
+
+/// The stacks at which a future cloned its waker.
+pub(crate) struct Clones(Vec<OwnStack>);
+
+/// How many of them are kept.
+const KEPT: usize = 32;
+
+impl Clones {
+    /// Says where the future waits, and its callers: in a `join!` or a `select!`, in its first branch that waits.
+    pub(crate) fn path(self) -> Option<String> {
+        self.0.into_iter().find_map(OwnStack::path)
+    }
+}
+
+/// Polls a future once more.
+pub(crate) fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> (Poll<T>, Clones) {
+    let clones = Mutex::new(Vec::new());
+    let cloned = || {
+        let mut clones = clones.lock();
+        if clones.len() < KEPT {
+            clones.push(OwnStack::take());
+        }
+    };
+    let polled = os::poll_observed(waker, &cloned, poll);
+    (polled, Clones(std::mem::take(&mut *clones.lock())))
+}
+
+/// Runs a future. After each `look`, calls `say` with the place where it waits.
+pub(crate) async fn observed<T>(
+    mut future: Pin<Box<dyn Future<Output = T>>>,
+    look: &Notify,
+    say: impl Fn(Option<String>),
+) -> T {
+    loop {
+        tokio::select! {
+            result = poll_fn(|cx| __rust_begin_short_backtrace(|| future.as_mut().poll(cx))) => return result,
+            () = look.notified() => {}
+        }
+        let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
+        let (polled, clones) = poll_fn(again).await;
+        say(clones.path());
+        if let Poll::Ready(result) = polled {
+            return result;
+        }
+    }
+}
+
+/// The standard library ends the backtraces that it prints at a function of this name.
+#[inline(never)]
+fn __rust_begin_short_backtrace<T>(act: impl FnOnce() -> T) -> T {
+    let result = act();
+    // Prevents a tail call, which would remove the frame.
+    std::hint::black_box(());
+    result
+}

@@ -1,0 +1,170 @@
+//! Where cargo and nextest keep their files, how to build a program, and whether it is outdated.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::SystemTime;
+use std::{env, fs};
+
+use crate::util::name;
+
+/// Nextest writes this file into the target directory of an archive.
+const ARCHIVE: &str = "nextest/binaries-metadata.json";
+
+static OWN: LazyLock<PathBuf> = LazyLock::new(name::own_path);
+
+/// The directory of cargo that contains `program`: a target directory, a `build.build-dir`, or an extracted nextest
+/// archive. Files that must outlive the run belong in [`output_dir`].
+pub(crate) fn target_dir(program: &Path) -> Option<&Path> {
+    let own = profile_dir(&OWN).and_then(root);
+    profile_dir(program).and_then(root).or_else(|| {
+        // Such as a program that a test has built in `tmp`.
+        program.ancestors().skip(1).find(|folder| Some(*folder) == own || Some(*folder) == output_dir())
+    })
+}
+
+/// The directory of the profile in which cargo built `program`, such as `target/debug`.
+pub(crate) fn profile_dir(program: &Path) -> Option<&Path> {
+    let folder = program.parent()?;
+    // A copy of a target directory may lack the hidden files. Cargo appends a hash to the name of a test executable.
+    if folder.ends_with("deps") && program.file_stem().is_some_and(|stem| stem != &*name::of_program(program)) {
+        return folder.parent();
+    }
+    folder.ancestors().find(|folder| is_profile(folder))
+}
+
+/// Cargo locks the directory of each profile. `CACHEDIR.TAG` is no such mark: a directory that existed before has none.
+fn is_profile(folder: &Path) -> bool {
+    folder.join(".cargo-lock").exists()
+        || folder.join(".fingerprint").exists()
+        || OWN.parent() == Some(&folder.join("deps"))
+}
+
+/// The target directory of a profile. With `--target`, a directory for the platform is between them.
+fn root(profile: &Path) -> Option<&Path> {
+    let parent = profile.parent()?;
+    let is_platform = parent.file_name()?.to_string_lossy().contains("-linux-");
+    // Build scripts and macros have a profile of the same name in the outer directory.
+    let name = profile.file_name()?;
+    let is_root = |outer: &&Path| is_platform && (outer.join(name).is_dir() || outer.join(ARCHIVE).exists());
+    parent.parent().filter(is_root).or(Some(parent))
+}
+
+/// The user's target directory, which may not exist yet. `None` if this executable is in no directory of cargo.
+pub(crate) fn output_dir() -> Option<&'static Path> {
+    static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
+        let profile = profile_dir(&OWN)?;
+        let built = root(profile)?;
+        // Nextest removes an extracted archive after the run.
+        if let Some(workspace) = workspace_root().filter(|_| built.join(ARCHIVE).exists()) {
+            let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"].into_iter().find_map(path_in);
+            return Some(workspace.join(chosen.unwrap_or_else(|| "target".into())));
+        }
+        // With `build.build-dir`, tests are outside the target directory. The runner lists both in the library path.
+        // `cargo metadata` would not know the flags of this run.
+        let listed: Vec<PathBuf> = env::split_paths(&env::var_os("LD_LIBRARY_PATH").unwrap_or_default()).collect();
+        let own = listed.iter().position(|path| path.canonicalize().ok().as_deref() == OWN.parent());
+        let around = own.into_iter().flat_map(|own| listed.iter().take(own + 2).skip(own.saturating_sub(1)));
+        let programs = env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));
+        let programs = programs.filter_map(|(_, path)| Some(Path::new(&path).parent()?.to_owned()));
+        let found = programs
+            .filter(|_| own.is_some())
+            .chain(around.cloned())
+            .find(|path| path.file_name() == profile.file_name() && is_profile(path));
+        let found = found.and_then(|path| root(&path)?.canonicalize().ok());
+        Some(found.unwrap_or_else(|| built.to_owned()))
+    });
+    FOUND.as_deref()
+}
+
+/// The root of the workspace that is being tested, if cargo or nextest runs this process.
+pub(crate) fn workspace_root() -> Option<PathBuf> {
+    path_in("NEXTEST_WORKSPACE_ROOT").or_else(|| {
+        let package = path_in("CARGO_MANIFEST_DIR")?;
+        Some(package.ancestors().find(|folder| folder.join("Cargo.lock").exists()).unwrap_or(&package).to_owned())
+    })
+}
+
+fn path_in(variable: &str) -> Option<PathBuf> {
+    env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
+/// Where a program is now, if `program` is its path at build time and nextest runs an archived or moved build.
+pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
+    if !program.is_absolute() || env::var_os("NEXTEST").is_none() {
+        return None;
+    }
+    let archived = || {
+        let archive = target_dir(&OWN)?;
+        let metadata = fs::read_to_string(archive.join(ARCHIVE)).ok()?;
+        let built = metadata.split_once("\"target-directory\"")?.1.split('"').nth(1)?;
+        Some(archive.join(program.strip_prefix(built).ok()?)).filter(|moved| moved.exists())
+    };
+    archived().or_else(|| {
+        let moved = path_in(&format!("NEXTEST_BIN_EXE_{}", program.file_name()?.to_str()?))?;
+        (!program.exists() && moved.parent()?.file_name() == program.parent()?.file_name()).then_some(moved)
+    })
+}
+
+/// The command that builds `program`, if the program is in the directory of a profile.
+pub(crate) fn build_command(program: &Path) -> Option<String> {
+    let (name, folder) = (program.file_name()?.to_str()?, program.parent()?);
+    let (kind, folder) = if folder.ends_with("examples") { ("example", folder.parent()?) } else { ("bin", folder) };
+    // A profile that was never built has no directory.
+    let is_in_target = is_profile(folder) || folder.with_file_name(".rustc_info.json").is_file();
+    let mut flags = match folder.file_name()?.to_str()? {
+        "debug" if is_in_target => String::new(),
+        "release" if is_in_target => " --release".to_owned(),
+        profile if is_profile(folder) => format!(" --profile {profile}"),
+        _ => return None,
+    };
+    if root(folder) != folder.parent() {
+        flags = format!("{flags} --target {}", folder.parent()?.file_name()?.to_str()?);
+    }
+    Some(format!("cargo build{flags} --workspace --{kind} {name}"))
+}
+
+/// Returns a warning if the program of a command line is older than one of its sources.
+pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
+    let program = Path::new(command_line.first()?);
+    let command = build_command(program)?;
+    let built = modified(program)?;
+    // Cargo lists the sources in a file beside the program, as a rule for make. A backslash escapes a space in a path.
+    let rule = fs::read_to_string(program.with_extension("d")).ok()?.replace("\\ ", "\0");
+    let sources = rule.split_once(": ")?.1.split_whitespace().map(|source| source.replace('\0', " "));
+    let newer =
+        sources.into_iter().find(|source| modified(Path::new(source)).is_some_and(|changed| changed > built))?;
+    Some(format!("`{}` is older than its source `{newer}`: rebuild it with `{command}`", program.display()))
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path).ok()?.modified().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn platforms_profiles_and_examples_are_recognized_without_a_tag() {
+        let target = env::temp_dir().join(name::random_name("peer-cargo"));
+        for profile in ["debug", "ci", "x86_64-unknown-linux-gnu/ci", "inner/debug"] {
+            fs::create_dir_all(target.join(profile)).unwrap();
+            fs::write(target.join(profile).join(".cargo-lock"), "").unwrap();
+        }
+        for (program, root, flags) in [
+            ("debug/kv", "", "--workspace --bin kv"),
+            ("inner/debug/examples/kv", "inner", "--workspace --example kv"),
+            (
+                "x86_64-unknown-linux-gnu/ci/kv",
+                "",
+                "--profile ci --target x86_64-unknown-linux-gnu --workspace --bin kv",
+            ),
+        ] {
+            assert_eq!(target_dir(&target.join(program)), Some(&*target.join(root)));
+            assert_eq!(build_command(&target.join(program)), Some(format!("cargo build {flags}")));
+        }
+        assert_eq!(target_dir(Path::new("/opt/redis/deps/lua")), None);
+        fs::remove_dir_all(target).unwrap();
+    }
+}
