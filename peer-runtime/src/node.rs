@@ -237,7 +237,7 @@ impl Origin {
             let encoding = if node.spec.build == os::build_id() { Encoding::Postcard } else { node.names_encoding() };
             match Message::new(to.into().0, encoding, &message) {
                 Ok(message) => node.post(&message, true),
-                Err(fault) => node.note(&format!("dropped a message to the origin: cannot encode it: {fault}")),
+                Err(problem) => node.note(&format!("dropped a message to the origin: cannot encode it: {problem}")),
             }
         }
     }

@@ -24,7 +24,7 @@ pub(crate) mod writer;
 pub use error::InvalidTerm;
 pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
 
-use reader::{DEPTH_OF_VALUES, Fault, LONGEST_ATOM, Reader, Token};
+use reader::{DEPTH_OF_VALUES, LONGEST_ATOM, Problem, Reader, Token};
 
 /// The most bytes that a compressed term may have without compression.
 const LARGEST: usize = 64 << 20;
@@ -111,7 +111,7 @@ pub(crate) fn characters(chars: &[u8]) -> Option<String> {
 fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
     match bytes {
         [tag::VERSION, tag::COMPRESSED, rest @ ..] => {
-            let (length, rest) = rest.split_first_chunk().ok_or(Fault::Short)?;
+            let (length, rest) = rest.split_first_chunk().ok_or(Problem::Short)?;
             let length = u32::from_be_bytes(*length) as usize;
             if length > LARGEST {
                 return Err(InvalidTerm::new(format_args!("the term has {length} bytes, more than {LARGEST}")));

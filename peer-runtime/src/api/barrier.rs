@@ -245,13 +245,13 @@ fn operation(name: &str) -> String {
 
 /// Checks the name of a barrier.
 pub(crate) fn check(name: &str) -> Result<(), Error> {
-    let fault = match name.len() {
+    let problem = match name.len() {
         0 => "a barrier needs a name",
         length if length > LONGEST_NAME => "the name of a barrier must not exceed 256 bytes",
         _ => return Ok(()),
     };
     let short = truncate::start(name, LONGEST_NAME);
-    Err(Error::new(ErrorKind::BadOption, operation(short), fault))
+    Err(Error::new(ErrorKind::BadOption, operation(short), problem))
 }
 
 impl Future for Barrier {

@@ -258,14 +258,14 @@ impl<T: DeserializeOwned> Mailbox<T> {
             Some(Err(why)) => Err(Error::new(ErrorKind::NoConnection(None), operation, why)),
             Some(Ok(message)) => {
                 let wanted = std::any::type_name::<T>();
-                let mismatch = |fault: &str| {
-                    let what = format!("the message is a `{}`, not a `{wanted}` ({fault})", message.type_name);
+                let mismatch = |problem: &str| {
+                    let what = format!("the message is a `{}`, not a `{wanted}` ({problem})", message.type_name);
                     Error::new(ErrorKind::Codec, operation.clone(), what)
                 };
                 if message.encoding == Encoding::Postcard && message.type_name != wanted {
                     return Err(mismatch("it was sent as another type"));
                 }
-                message.encoding.decode(&message.payload).map_err(|fault| mismatch(&fault))
+                message.encoding.decode(&message.payload).map_err(|problem| mismatch(&problem))
             }
         }
     }

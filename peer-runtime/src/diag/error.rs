@@ -15,10 +15,10 @@ mod boot_failure;
 mod exception;
 mod host_failure;
 
-pub(crate) use boot_failure::{BootFailure, BootPhase, SpawnFault};
+pub(crate) use boot_failure::{BootFailure, BootPhase, SpawnProblem};
 #[cfg(feature = "erlang")]
 pub use exception::{Class, Exception};
-pub(crate) use host_failure::{HostFailure, HostFault};
+pub(crate) use host_failure::{HostFailure, HostProblem};
 
 /// The error of every operation of this crate.
 ///
@@ -93,9 +93,9 @@ impl Error {
         Self(Box::new(Repr { kind, operation, node: None, what, hint: None, output: None }))
     }
 
-    /// Creates the error of an invalid start option. `fault` says what is wrong with `value`.
-    pub(crate) fn option(option: &str, value: impl fmt::Display, fault: impl fmt::Display) -> Self {
-        Self::bad_option(format!("invalid option `{option}: {value}`: {fault}"))
+    /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
+    pub(crate) fn option(option: &str, value: impl fmt::Display, problem: impl fmt::Display) -> Self {
+        Self::bad_option(format!("invalid option `{option}: {value}`: {problem}"))
     }
 
     /// Creates the error of start options that cannot work. `what` says why.

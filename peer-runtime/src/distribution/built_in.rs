@@ -11,7 +11,7 @@ use super::encoded::{atom, list, term, tuple};
 use super::functions::{Done, Functions, Invocation, Outcome, invocation, rpc_reply};
 use super::gen_server::{Caller, Request, tagged};
 use super::table::{Event, Sent};
-use crate::term::reader::{Fault, Reader};
+use crate::term::reader::{Problem, Reader};
 use crate::term::{Atom, Term};
 use crate::util::io_thread;
 
@@ -110,7 +110,7 @@ pub(super) fn serve(cluster: &Arc<Cluster>) {
     });
 }
 
-fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Fault> {
+fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Problem> {
     match Request::read(message) {
         Request::Call { from, tag, request } => {
             let Some((name, mut parts)) = tagged(request) else { return Ok(()) };
@@ -148,7 +148,7 @@ fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Fault> {
 }
 
 /// Reads a module, a function, its arguments and the group leader.
-fn call(parts: &mut Reader<'_>) -> Result<Invocation, Fault> {
+fn call(parts: &mut Reader<'_>) -> Result<Invocation, Problem> {
     let mut call = invocation(parts, None)?;
     if let Ok(Term::Pid(leader)) = Term::decode(parts.skip()?) {
         call.leader = Some(leader);

@@ -74,11 +74,11 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
             let operation = format!("call to `{module}:{function}`");
             let failed = |kind, what: String| Error::new(kind, &*operation, what).on(node.as_str());
             match run(cluster, None, &node, [&module, &function], &arguments?, timeout).await? {
-                Outcome::Returned(value) => term::decode(&value).map_err(|fault| {
+                Outcome::Returned(value) => term::decode(&value).map_err(|problem| {
                     let wanted = std::any::type_name::<T>();
                     failed(
                         ErrorKind::Codec,
-                        format!("cannot decode the reply `{}` as `{wanted}`: {fault}", shown(&value)),
+                        format!("cannot decode the reply `{}` as `{wanted}`: {problem}", shown(&value)),
                     )
                 }),
                 Outcome::Raised { class, reason, stack } => {
@@ -99,7 +99,7 @@ impl<T> fmt::Debug for RemoteCall<T> {
 }
 
 fn shown(term: &[u8]) -> String {
-    Term::decode(term).map_or_else(|fault| fault.to_string(), |term| term.to_string())
+    Term::decode(term).map_or_else(|problem| problem.to_string(), |term| term.to_string())
 }
 
 /// Calls a function with an encoded list of arguments. The process `leader` prints its output. OTP's `erpc:call/5`.
@@ -131,10 +131,10 @@ pub(crate) async fn run(
 /// The arguments of a call of `function` as an encoded list.
 pub(super) fn arguments<T: Serialize + ?Sized>(function: [&str; 2], arguments: &T) -> Result<Vec<u8>, Error> {
     let mut list = Vec::new();
-    let failed = |kind, fault| Error::new(kind, "calling a function of Erlang", fault);
-    if let Some(fault) = function.into_iter().find_map(term::too_long) {
-        return Err(failed(ErrorKind::BadArg, fault));
+    let failed = |kind, problem| Error::new(kind, "calling a function of Erlang", problem);
+    if let Some(problem) = function.into_iter().find_map(term::too_long) {
+        return Err(failed(ErrorKind::BadArg, problem));
     }
-    term::append_arguments(arguments, &mut list).map_err(|fault| failed(ErrorKind::Codec, fault))?;
+    term::append_arguments(arguments, &mut list).map_err(|problem| failed(ErrorKind::Codec, problem))?;
     Ok(list)
 }

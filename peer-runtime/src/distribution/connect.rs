@@ -117,8 +117,8 @@ async fn greet(
     let Some(theirs) = Introduction::read(&message, true) else {
         return Err(strange("it sent a challenge that is none".to_owned()));
     };
-    if let Some(fault) = theirs.fault() {
-        return Err(strange(fault.to_owned()));
+    if let Some(problem) = theirs.problem() {
+        return Err(strange(problem.to_owned()));
     }
     if theirs.name != *node {
         return Err(strange(format!("the node at its port is `{}`", theirs.name.as_str())));
@@ -168,7 +168,7 @@ pub(super) async fn accept(own: &Identity, peers: &Mutex<Peers>, stream: TcpStre
     if wants_name {
         theirs.name = Atom::new(format!("{}@{}", name::random_name("dynamic"), theirs.name.as_str()));
     }
-    let (status, attempt) = match theirs.fault() {
+    let (status, attempt) = match theirs.problem() {
         Some(_) => (Status::NotAllowed, None),
         None => peers.lock().admit(&own.name, &theirs.name),
     };

@@ -1,7 +1,7 @@
 //! The control messages, by which nodes send signals to each other's processes: erts, "Distribution Protocol".
 
 use super::handshake::Capabilities;
-use crate::term::reader::{Fault, Reader, Token};
+use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
 
 /// The most bytes of a frame.
@@ -101,42 +101,42 @@ impl Spawn {
     }
 }
 
-fn pid(parts: &mut Reader<'_>) -> Result<Pid, Fault> {
+fn pid(parts: &mut Reader<'_>) -> Result<Pid, Problem> {
     match Term::decode(parts.skip()?)? {
         Term::Pid(pid) => Ok(pid),
-        _ => Err(Fault::Other("a pid")),
+        _ => Err(Problem::Other("a pid")),
     }
 }
 
-fn reference(parts: &mut Reader<'_>) -> Result<Reference, Fault> {
+fn reference(parts: &mut Reader<'_>) -> Result<Reference, Problem> {
     match Term::decode(parts.skip()?)? {
         Term::Reference(reference) => Ok(reference),
-        _ => Err(Fault::Other("a reference")),
+        _ => Err(Problem::Other("a reference")),
     }
 }
 
-fn atom(parts: &mut Reader<'_>) -> Result<Atom, Fault> {
+fn atom(parts: &mut Reader<'_>) -> Result<Atom, Problem> {
     Ok(Atom::new(parts.atom()?.into_owned()))
 }
 
-fn item(parts: &mut Reader<'_>) -> Result<Item, Fault> {
+fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
     match Term::decode(parts.skip()?)? {
         Term::Pid(pid) => Ok(Item::Pid(pid)),
         Term::Atom(name) => Ok(Item::Name(name)),
-        _ => Err(Fault::Other("a pid or a name")),
+        _ => Err(Problem::Other("a pid or a name")),
     }
 }
 
 /// Reads a frame, which is not a tick: its control message and its payload, a term without its version. Returns `None`
 /// for a message that concerns no process of ours, such as one to an alias.
-pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Fault> {
-    let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else { return Err(Fault::Other("a control message")) };
+pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem> {
+    let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else { return Err(Problem::Other("a control message")) };
     let mut rest = Reader::new(rest);
     let mut parts = Reader::new(rest.skip()?);
     let payload = match rest.rest() {
         [] => &[],
         [tag::VERSION, payload @ ..] => payload,
-        _ => return Err(Fault::Other("a payload")),
+        _ => return Err(Problem::Other("a payload")),
     };
     parts.tuple()?;
     let operation = parts.unsigned()?;
@@ -188,7 +188,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Fault> 
     Ok(Some((control, payload.to_vec())))
 }
 
-fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Fault> {
+fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
     let (request, from, leader) = (reference(parts)?, pid(parts)?, pid(parts)?);
     parts.tuple()?;
     let (module, function, arity) = (atom(parts)?, atom(parts)?, parts.unsigned()?);

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::control::{LARGEST, Spawn};
 use super::encoded::{atom, list, tuple};
 pub(crate) use crate::diag::error::Class;
-use crate::term::reader::{Fault, Reader, Token};
+use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid};
 
 /// The functions that other nodes can call.
@@ -107,7 +107,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    pub(super) fn new(spawn: &Spawn, arguments: Vec<u8>) -> Result<Self, Fault> {
+    pub(super) fn new(spawn: &Spawn, arguments: Vec<u8>) -> Result<Self, Problem> {
         let leader = Some(spawn.leader.clone());
         let parts = match (spawn.module.as_str(), spawn.function.as_str(), spawn.arity) {
             ("erpc", "execute_call", 4) => 4,
@@ -119,7 +119,7 @@ impl Task {
         };
         let mut reader = Reader::new(&arguments);
         if reader.next()? != Token::List(parts) {
-            return Err(Fault::Other("the list of arguments of `erpc`"));
+            return Err(Problem::Other("the list of arguments of `erpc`"));
         }
         let tag = if parts == 4 { Some(reader.skip()?.to_vec()) } else { None };
         Ok(Self { call: invocation(&mut reader, leader)?, tag })
@@ -145,7 +145,7 @@ impl Task {
 }
 
 /// Reads a module, a function and a list of arguments.
-pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<Invocation, Fault> {
+pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<Invocation, Problem> {
     let mut name = || Ok(Atom::new(reader.atom()?.into_owned()));
     let (module, function) = (name()?, name()?);
     Ok(Invocation { module, function, arguments: reader.skip()?.to_vec(), leader })
@@ -190,7 +190,7 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
         let mut reader = Reader::new(reason);
         let parts = reader.tuple()?;
         if reader.unsigned()? != 0 {
-            return Err(Fault::Other("an outcome"));
+            return Err(Problem::Other("an outcome"));
         }
         let kind = reader.atom()?;
         let value = reader.skip()?.to_vec();
@@ -199,7 +199,7 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
             "throw" => Class::Throw,
             "exit" => Class::Exit,
             "error" => Class::Error,
-            _ => return Err(Fault::Other("an outcome")),
+            _ => return Err(Problem::Other("an outcome")),
         };
         let stack = if parts == 4 { reader.skip()?.to_vec() } else { list(&[]) };
         Ok(Outcome::Raised { class, reason: value, stack })

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::control::Control;
 use super::encoded::{atom, term, tuple};
 use super::table::Sent;
-use crate::term::reader::{Fault, Reader, Token};
+use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term};
 
 /// The process that waits in `gen_server:call` or `GenServer.call`. OTP's `From`.
@@ -72,17 +72,17 @@ impl<'a> Request<'a> {
         Self::general(message).unwrap_or(Self::Message(message))
     }
 
-    fn general(message: &'a [u8]) -> Result<Self, Fault> {
+    fn general(message: &'a [u8]) -> Result<Self, Problem> {
         let mut reader = Reader::new(message);
         let parts = reader.tuple()?;
         match (parts, &*reader.atom()?) {
             (3, "$gen_call") => {
                 reader.tuple()?;
-                let Term::Pid(from) = Term::decode(reader.skip()?)? else { return Err(Fault::Other("a pid")) };
+                let Term::Pid(from) = Term::decode(reader.skip()?)? else { return Err(Problem::Other("a pid")) };
                 Ok(Self::Call { from, tag: reader.skip()?, request: reader.skip()? })
             }
             (2, "$gen_cast") => Ok(Self::Cast(reader.skip()?)),
-            _ => Err(Fault::Other("a request")),
+            _ => Err(Problem::Other("a request")),
         }
     }
 }

@@ -141,7 +141,7 @@ impl Introduction {
     }
 
     /// Why this node cannot talk to the other one.
-    pub(crate) fn fault(&self) -> Option<&'static str> {
+    pub(crate) fn problem(&self) -> Option<&'static str> {
         if !self.is_complete {
             Some("it is older than OTP 25")
         } else if !self.name.as_str().contains('@') {
@@ -197,7 +197,7 @@ mod tests {
         let own =
             Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned(), cookies: Vec::new() };
         let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
-        assert_eq!((read.name.clone(), read.challenge, read.fault()), (own.name.clone(), None, None));
+        assert_eq!((read.name.clone(), read.challenge, read.problem()), (own.name.clone(), None, None));
         let read = Introduction::read(&Introduction::message(&own, Some((17, read.capabilities))), true).unwrap();
         assert_eq!((read.name, read.challenge), (own.name, Some(17)));
 

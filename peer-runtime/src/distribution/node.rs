@@ -135,8 +135,8 @@ impl NodeOptions {
         let name = self.name.unwrap_or_else(|| name::random_name(None));
         let full = if name.contains('@') { name } else { format!("{name}@localhost") };
         let Some((name, host)) = full.split_once('@') else { return Err(invalid("name", &full, "it has no host")) };
-        if let Some(fault) = name::fault(name).or_else(|| name::fault(host)) {
-            return Err(invalid("name", &full, fault));
+        if let Some(problem) = name::problem(name).or_else(|| name::problem(host)) {
+            return Err(invalid("name", &full, problem));
         }
         let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
         if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
@@ -194,8 +194,8 @@ async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Resu
     }
 }
 
-fn invalid(option: &str, value: &str, fault: &str) -> Error {
-    Error::new(ErrorKind::BadOption, OPERATION, format!("invalid option `{option}: {value}`: {fault}"))
+fn invalid(option: &str, value: &str, problem: &str) -> Error {
+    Error::new(ErrorKind::BadOption, OPERATION, format!("invalid option `{option}: {value}`: {problem}"))
 }
 
 async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
@@ -380,8 +380,8 @@ impl Node {
     /// # Errors
     /// The node cannot be connected or does not read, or the message is no term.
     pub async fn send_to_name(&self, node: &str, name: &str, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        if let Some(fault) = term::too_long(name) {
-            return Err(Error::new(ErrorKind::BadArg, "sending a message", fault));
+        if let Some(problem) = term::too_long(name) {
+            return Err(Error::new(ErrorKind::BadArg, "sending a message", problem));
         }
         let (node, name) = (Atom::new(node.to_owned()), Atom::new(name.to_owned()));
         self.send_encoded(&node, &Item::Name(name), encode(message)?).await

@@ -141,9 +141,9 @@ impl Process {
 
     fn decode<T: DeserializeOwned>(&self, message: &[u8]) -> Result<T, Error> {
         let wanted = std::any::type_name::<T>();
-        term::decode(message).map_err(|fault| {
-            let shown = Term::decode(message).map_or_else(|fault| fault.to_string(), |term| format!("`{term}`"));
-            self.error(ErrorKind::Codec, format!("cannot decode the message {shown} as `{wanted}`: {fault}"))
+        term::decode(message).map_err(|problem| {
+            let shown = Term::decode(message).map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
+            self.error(ErrorKind::Codec, format!("cannot decode the message {shown} as `{wanted}`: {problem}"))
         })
     }
 
@@ -302,7 +302,7 @@ impl Process {
         match answer {
             Some(Event::Message(message)) => Ok(gen_server::answer(&monitor, &message).unwrap_or_default().to_vec()),
             Some(Event::Down { reason, .. }) => {
-                let reason = Term::decode(&reason).map_or_else(|fault| fault.to_string(), |term| term.to_string());
+                let reason = Term::decode(&reason).map_or_else(|problem| problem.to_string(), |term| term.to_string());
                 Err(failed(ErrorKind::NoConnection(None), format!("the server is gone: {reason}")))
             }
             _ => Err(failed(ErrorKind::Timeout, format!("no reply within {}", timeouts::display(timeout)))),
@@ -319,6 +319,6 @@ impl Drop for Process {
 /// A value as a term.
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
-    term::append(value, &mut bytes).map_err(|fault| Error::new(ErrorKind::Codec, "encoding a term", fault))?;
+    term::append(value, &mut bytes).map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem))?;
     Ok(bytes)
 }

@@ -12,8 +12,8 @@ macro_rules! check {
     ($message:ty, $bytes:expr) => {{
         let bytes: &[u8] = $bytes;
         match message::decode::<$message>(bytes) {
-            Err(fault) => {
-                assert!(fault.to_string().len() < 200, "{fault}");
+            Err(problem) => {
+                assert!(problem.to_string().len() < 200, "{problem}");
                 None
             }
             Ok((message, payload)) => {

@@ -119,9 +119,9 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
                         stream.end_frames();
                     }
                 }
-                Err(fault) => {
-                    assert!(fault.length > limit && fault.start.chars().count() <= 60, "{fault}");
-                    found.too_long = Some(fault.length);
+                Err(problem) => {
+                    assert!(problem.length > limit && problem.start.chars().count() <= 60, "{problem}");
+                    found.too_long = Some(problem.length);
                     return found;
                 }
             }

@@ -53,8 +53,8 @@ pub fn terms(input: &[u8]) -> bool {
     let again = Term::from_binary(&bytes).expect("what was read can be written");
     assert_eq!(again.to_binary(), bytes, "{term}");
     assert_eq!(Term::new(&term).expect("a term is a value").to_binary(), bytes, "{term}");
-    if let Err(fault) = term::append(&term, &mut Vec::new()) {
-        assert!(fault.ends_with("twice"), "{fault}");
+    if let Err(problem) = term::append(&term, &mut Vec::new()) {
+        assert!(problem.ends_with("twice"), "{problem}");
     }
     check::<Payload>(&term);
     check::<Value>(&term);

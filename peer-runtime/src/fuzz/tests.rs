@@ -53,7 +53,7 @@ fn wire_never_panics() {
             good.set(good.get() + u32::from(target(&input)));
             Ok(())
         });
-        run.unwrap_or_else(|fault| panic!("{name}: {fault}"));
+        run.unwrap_or_else(|problem| panic!("{name}: {problem}"));
         assert!(good.get() > 0, "{name}: the decoder accepts no input");
     }
 }

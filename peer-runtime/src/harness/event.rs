@@ -66,7 +66,8 @@ impl Finished {
 
     /// The attempt that decides: the last one that was not skipped, or the last one.
     pub(crate) fn decisive(&self) -> Option<&AttemptOutcome> {
-        let skipped = |attempt: &&AttemptOutcome| attempt.fault.as_ref().is_some_and(super::outcome::Fault::is_skip);
+        let skipped =
+            |attempt: &&AttemptOutcome| attempt.problem.as_ref().is_some_and(super::outcome::Problem::is_skip);
         self.attempts.iter().rev().find(|attempt| !skipped(attempt)).or(self.attempts.last())
     }
 }

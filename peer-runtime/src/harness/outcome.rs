@@ -11,6 +11,6 @@ mod verdict;
 pub(crate) use attempt::{AttemptOutcome, Blocked};
 pub(crate) use first_cause::FirstCause;
 pub(crate) use peers::{FunctionPlace, Peers};
-pub(crate) use problem::{Fault, PanicFault};
+pub(crate) use problem::{PanicProblem, Problem};
 pub(crate) use rank_failure::{RankCause, RankError, RankFailure};
 pub(crate) use verdict::{SkippedBy, Verdict, passes};

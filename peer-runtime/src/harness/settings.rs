@@ -35,7 +35,7 @@ impl Settings {
             factor: read(self.factor, "PEER_TIMETRAP_FACTOR", setting::factor, "multiplies all time limits", problems),
         };
         problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
-        problems.extend(launch::fault().map(|fault| format!("{}: {fault}", launch::PLACEMENT)));
+        problems.extend(launch::problem().map(|problem| format!("{}: {problem}", launch::PLACEMENT)));
         if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
     }
 }

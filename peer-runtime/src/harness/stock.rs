@@ -110,12 +110,12 @@ struct Deciding {
 impl Deciding {
     fn of(finished: &Finished) -> Self {
         let is_test = finished.test.is_some();
-        let fault = finished.decisive().and_then(|attempt| attempt.fault.as_ref());
+        let problem = finished.decisive().and_then(|attempt| attempt.problem.as_ref());
         Self {
             verdict: finished.verdict.clone(),
             is_test,
             // Libtest compares the panic of the test, not that of a hook around it.
-            panic: fault.filter(|_| is_test).and_then(|fault| fault.panic_message()).map(str::to_owned),
+            panic: problem.filter(|_| is_test).and_then(|problem| problem.panic_message()).map(str::to_owned),
         }
     }
 

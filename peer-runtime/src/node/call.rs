@@ -37,7 +37,7 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
             message::header(&ToOrigin::Reply { seq }, &mut out);
         }
         let request = EncodedCall { encoding: function.encoding(), arguments, out };
-        let refused = |(refusal, fault)| (refusal, explain(refusal, function, found.signature, fault));
+        let refused = |(refusal, problem)| (refusal, explain(refusal, function, found.signature, problem));
         match &found.handler {
             Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
                 Ok(answer) => answer.map(CallOutcome::Reply).map_err(refused),
@@ -171,15 +171,15 @@ fn reply(
 }
 
 /// The text of a refusal. If the arguments do not decode, it shows the signatures.
-fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, fault: String) -> String {
+fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
     match (refusal, function) {
         (Refusal::BadArg, Function::Named { signature: wanted, .. }) => {
-            format!("cannot decode the arguments: {fault}\ncalled as {wanted}\ndefined as {signature}")
+            format!("cannot decode the arguments: {problem}\ncalled as {wanted}\ndefined as {signature}")
         }
         (Refusal::BadArg, Function::Typed(_)) => format!(
-            "cannot decode the arguments: {fault}\ndefined as \
+            "cannot decode the arguments: {problem}\ndefined as \
             {signature}"
         ),
-        _ => fault,
+        _ => problem,
     }
 }

@@ -98,7 +98,7 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: Arc<dyn PeerEvent
     for at in found.consumed.iter().rev() {
         start.hide(*at);
     }
-    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|fault| boot::fail(&fault));
+    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|problem| boot::fail(&problem));
     for values in settings.all("-env") {
         if let [name, value, ..] = values {
             os::set_variable(start, name.as_ref(), value.as_ref());
@@ -119,7 +119,7 @@ fn is_child_of_erlang() -> bool {
         }
         parent = value("PPid:").and_then(|pid| pid.parse().ok());
     }
-    setting::variable(PARENT, setting::switch).unwrap_or_else(|fault| boot::fail(&fault)) == Some(true)
+    setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem)) == Some(true)
 }
 
 fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {

@@ -24,7 +24,7 @@ use super::readiness::Readiness;
 use super::release;
 use super::shared::{How, Parts, PeerShared};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
-use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnFault};
+use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
@@ -264,8 +264,8 @@ fn host_failed(failure: HostFailure) -> Error {
 fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error> {
     Listener::bind(connection).map_err(|error| {
         if name::is_short(&error) {
-            let fault = SpawnFault::Listen(error.to_string());
-            return Error::boot_failed(BootFailure::Spawn(fault)).on(node);
+            let problem = SpawnProblem::Listen(error.to_string());
+            return Error::boot_failed(BootFailure::Spawn(problem)).on(node);
         }
         Error::option("connection", format!("{connection:?}"), error)
             .hint("write `Connection::Tcp(0)` to use a free port")
@@ -296,7 +296,7 @@ async fn spawn(
     spawned.map_err(|error| match (error.kind(), host) {
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
         (_, Some(host)) => host_failed(host.failure(program, &error)).on(node),
-        (_, None) => Error::boot_failed(BootFailure::Spawn(SpawnFault::execute(option, program, &error))).on(node),
+        (_, None) => Error::boot_failed(BootFailure::Spawn(SpawnProblem::execute(option, program, &error))).on(node),
     })
 }
 

@@ -32,7 +32,7 @@ pub(super) fn boot_error(
         None => BootPhase::Hello { has_exec },
     };
     #[cfg(feature = "erlang")]
-    let phase = shared.erlang.fault.get().map_or(phase, |fault| BootPhase::Erlang(fault.clone()));
+    let phase = shared.erlang.problem.get().map_or(phase, |problem| BootPhase::Erlang(problem.clone()));
     let (reason, by_kill, command_line) = (reason.clone(), shared.faults.killed_for(reason), command_line(shared));
     let explanation = shared.explanation(&reason);
     let outdated = cargo::outdated(&shared.command_line);

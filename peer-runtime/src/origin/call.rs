@@ -170,9 +170,9 @@ impl UntypedCall {
         })
     }
 
-    fn undecoded(&self, length: usize, wanted: &str, fault: &str) -> Error {
+    fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
         let bytes = if length == 1 { "1 byte".to_owned() } else { format!("{length} bytes") };
-        self.error(ErrorKind::Codec, format!("cannot decode the reply of {bytes} as `{wanted}`: {fault}"))
+        self.error(ErrorKind::Codec, format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"))
     }
 }
 
@@ -182,7 +182,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         self.call.poll(cx).map(|payload| {
             let payload = payload?;
-            let undecoded = |fault: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &fault);
+            let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
             let result = (self.decode)(&payload).map_err(undecoded)?;
             if codec::is_err::<R>(&payload) {
                 self.call.peer.calls.returned_err(&self.call.function);

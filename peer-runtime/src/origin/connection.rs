@@ -189,7 +189,7 @@ impl FrameReader {
         context.heard.store(true, Ordering::Relaxed);
         context.shared.outbox.heard();
         loop {
-            let item = self.stream.next().map_err(|fault| Reason::Protocol(fault.to_string()))?;
+            let item = self.stream.next().map_err(|problem| Reason::Protocol(problem.to_string()))?;
             match item {
                 None => return Ok(()),
                 Some(Item::Console(text)) => context.shared.print(Source::Console, text),
@@ -216,7 +216,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
         return Ok(false);
     }
     let (message, payload) =
-        message::decode::<ToOrigin<'_>>(frame).map_err(|fault| Reason::Protocol(fault.to_string()))?;
+        message::decode::<ToOrigin<'_>>(frame).map_err(|problem| Reason::Protocol(problem.to_string()))?;
     match message {
         ToOrigin::Reply { seq } => shared.answered(seq, CallAnswer::Reply(payload.to_vec())),
         ToOrigin::Panic { seq, panic } => shared.answered(seq, CallAnswer::Panic(panic)),

@@ -64,8 +64,8 @@ pub(super) async fn prepare(
     if (is_distributed || member.is_some())
         && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
     {
-        let fault = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
-        return Err(Error::option("name", name, fault));
+        let problem = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
+        return Err(Error::option("name", name, problem));
     }
     let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
     let Some(erlang) = erlang else {
@@ -88,7 +88,7 @@ pub(super) async fn prepare(
     if let Some((_, process)) = &control {
         launch::erlang::add_flags(request, ["-origin", &distribution::origin(process.pid())]);
     }
-    let invalid = |fault| Error::option("erlang", erlang, fault);
+    let invalid = |problem| Error::option("erlang", erlang, problem);
     let mut setup = setup::Setup { name, options, directory: &directory, request };
     let booted = setup.add_code(erlang).await.map_err(invalid)?;
     if let Some(member) = member {

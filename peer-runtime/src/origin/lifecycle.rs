@@ -201,8 +201,8 @@ impl Peer {
             restarted.await.ok_or_else(|| io_thread_ended(RESTART))??;
             let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
             // Not on the I/O thread, since it may need the runtime of the test.
-            prepare().await.map_err(|fault| {
-                let what = format!("the node started, but its `each` function failed: {fault}");
+            prepare().await.map_err(|problem| {
+                let what = format!("the node started, but its `each` function failed: {problem}");
                 handle.current().error(ErrorKind::Returned, RESTART, what)
             })
         }

@@ -56,7 +56,7 @@ pub(super) struct Readiness {
 struct Found {
     last: Option<String>,
     /// Why it can never become ready.
-    fault: Option<String>,
+    problem: Option<String>,
     has_printed: bool,
     /// What to change if it does not become ready.
     advice: Option<String>,
@@ -81,9 +81,9 @@ impl Readiness {
         match &ready.0 {
             ReadyCondition::File(path) => before = Stamp::of(&seen_from(options, path)).ok(),
             ReadyCondition::Tcp(at) if connect(*at).await.is_ok() => {
-                let fault = format!("another process already listens on {at}");
+                let problem = format!("another process already listens on {at}");
                 return Err(
-                    Error::option("ready", &ready, fault).hint("stop that process, or give the program a free port")
+                    Error::option("ready", &ready, problem).hint("stop that process, or give the program a free port")
                 );
             }
             _ => {}
@@ -162,9 +162,9 @@ impl Readiness {
             match self.look(&context).await {
                 Look::Ready => return context.report(ConnectionEvent::Ready),
                 Look::NotYet(last) => self.found.lock().last = Some(last),
-                Look::Never(fault) => {
+                Look::Never(problem) => {
                     context.shared.note("stopped, because its probe cannot run");
-                    self.found.lock().fault = Some(fault);
+                    self.found.lock().problem = Some(problem);
                     return context.report(ConnectionEvent::Ended(Some(Reason::Stopped)));
                 }
                 Look::Ended => return,
@@ -229,10 +229,10 @@ impl Readiness {
     }
 
     pub(super) fn phase(&self) -> BootPhase {
-        let Found { last, fault, has_printed, advice } = &*self.found.lock();
+        let Found { last, problem, has_printed, advice } = &*self.found.lock();
         let is_silent = matches!(self.sign, ReadyCondition::Line(_)) && !has_printed && last.is_none();
         let advice = if is_silent { Some(SILENT.to_owned()) } else { advice.clone() };
-        BootPhase::Ready { waited_for: self.to_string(), last: last.clone(), fault: fault.clone(), advice }
+        BootPhase::Ready { waited_for: self.to_string(), last: last.clone(), problem: problem.clone(), advice }
     }
 }
 

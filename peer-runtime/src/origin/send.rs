@@ -60,9 +60,9 @@ impl PeerShared {
     fn check_names(&self, function: &Function<'_>, operation: &dyn Fn() -> String) -> Result<(), Error> {
         if let Function::Named { module, name, .. } = function
             && self.options.erlang.is_some()
-            && let Some(fault) = [module, name].into_iter().find_map(|name| crate::term::too_long(name))
+            && let Some(problem) = [module, name].into_iter().find_map(|name| crate::term::too_long(name))
         {
-            return Err(self.error(ErrorKind::BadArg, operation(), fault));
+            return Err(self.error(ErrorKind::BadArg, operation(), problem));
         }
         Ok(())
     }
@@ -92,8 +92,9 @@ impl PeerShared {
         let message = super::erlang::message(self, to, encoding, message);
         #[cfg(not(feature = "erlang"))]
         let message = Message::new(to, encoding, message);
-        let message = message
-            .map_err(|fault| self.error(ErrorKind::Codec, operation, format!("cannot encode the message: {fault}")))?;
+        let message = message.map_err(|problem| {
+            self.error(ErrorKind::Codec, operation, format!("cannot encode the message: {problem}"))
+        })?;
         self.post(&message)
     }
 
@@ -191,12 +192,12 @@ impl PeerShared {
         let operation = || format!("{what} to `{name}`");
         self.check_node(operation)?;
         let function = Function::Typed(name);
-        registry::find(&function).map_err(|(_, fault)| {
-            self.error(ErrorKind::Undef, operation(), fault).hint("put `#[remote]` on the function")
+        registry::find(&function).map_err(|(_, problem)| {
+            self.error(ErrorKind::Undef, operation(), problem).hint("put `#[remote]` on the function")
         })?;
         if self.hello.get().is_some() && !self.same_build() {
-            let fault = "the node and its origin run different executables, so `call` cannot check the types";
-            let error = self.error(ErrorKind::Undef, operation(), fault);
+            let problem = "the node and its origin run different executables, so `call` cannot check the types";
+            let error = self.error(ErrorKind::Undef, operation(), problem);
             return Err(error.hint("call it by name: `peer.apply(\"module\", \"function\", arguments)`"));
         }
         Ok(function)
@@ -209,8 +210,8 @@ impl PeerShared {
             message::header(head, out);
             encoded = encode(out);
         });
-        encoded.map_err(|fault| {
-            self.error(ErrorKind::Codec, operation(), format!("cannot encode the arguments: {fault}"))
+        encoded.map_err(|problem| {
+            self.error(ErrorKind::Codec, operation(), format!("cannot encode the arguments: {problem}"))
         })?;
         fits.map_err(|length| self.too_large(length, operation()))?;
         Ok(frame)

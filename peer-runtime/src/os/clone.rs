@@ -34,7 +34,7 @@ pub(crate) struct SpawnPlan<'a> {
 }
 
 /// The error of a spawn: the step that failed, and the kernel's error.
-pub(crate) type Fault = (Step, io::Error);
+pub(crate) type Problem = (Step, io::Error);
 
 /// The memory of this process that the child reads and writes until it executes its program.
 struct Shared<'a> {
@@ -44,10 +44,10 @@ struct Shared<'a> {
     parent: libc::pid_t,
     /// The highest open descriptor if the kernel cannot close them all at once, and 0 if it can.
     highest: RawFd,
-    fault: Option<(Step, c_int)>,
+    problem: Option<(Step, c_int)>,
 }
 
-pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Fault> {
+pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> {
     let pointers = |strings: &[CString]| strings.iter().map(|s| s.as_ptr()).chain([ptr::null()]).collect();
     let mut shared = Shared {
         plan,
@@ -56,7 +56,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Fault> {
         // SAFETY: it always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
-        fault: None,
+        problem: None,
     };
     let mut stack = vec![0_u128; STACK / size_of::<u128>()];
     let top = stack.as_mut_ptr_range().end;
@@ -75,7 +75,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Fault> {
     }
     // SAFETY: `shared` is alive, and the child no longer uses it. A volatile read, since the compiler did not see the
     // child's writes.
-    match unsafe { ptr::read_volatile(&raw const shared.fault) } {
+    match unsafe { ptr::read_volatile(&raw const shared.problem) } {
         None => Ok(pid.unsigned_abs()),
         Some((step, errno)) => {
             // SAFETY: a child of this process that has ended; nothing else waits for it.
@@ -88,7 +88,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Fault> {
 extern "C" fn child(shared: *mut c_void) -> c_int {
     // SAFETY: `spawn` passes a `Shared`, and waits until the child has executed or ended.
     let shared = unsafe { &mut *shared.cast::<Shared<'_>>() };
-    shared.fault = prepare_and_execute(shared).err();
+    shared.problem = prepare_and_execute(shared).err();
     // SAFETY: `_exit` takes any status, and runs nothing of the parent's.
     unsafe { libc::_exit(127) }
 }

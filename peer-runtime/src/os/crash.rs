@@ -160,7 +160,7 @@ pub(super) fn own_context() -> libc::ucontext_t {
     }
 }
 
-/// The registers at a signal, in the order of `Registers::at_fault`.
+/// The registers at a signal, in the order of `Registers::at_crash`.
 #[cfg(target_arch = "x86_64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
     [libc::REG_RIP, libc::REG_RSP, libc::REG_RBP].map(|register| {
@@ -169,7 +169,7 @@ pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
     })
 }
 
-/// The registers at a signal, in the order of `Registers::at_fault`.
+/// The registers at a signal, in the order of `Registers::at_crash`.
 #[cfg(target_arch = "aarch64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
     [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29]]

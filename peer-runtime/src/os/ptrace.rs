@@ -21,13 +21,13 @@ pub(crate) struct Registers {
 impl Registers {
     /// The registers that a thread had when it crashed.
     #[cfg(target_arch = "x86_64")]
-    pub(crate) fn at_fault([pc, sp, frame]: [u64; 3]) -> Self {
+    pub(crate) fn at_crash([pc, sp, frame]: [u64; 3]) -> Self {
         Self { pc, sp, unwind: [pc, sp, frame], futex: None }
     }
 
     /// The registers that a thread had when it crashed.
     #[cfg(target_arch = "aarch64")]
-    pub(crate) fn at_fault([pc, sp, frame]: [u64; 3]) -> Self {
+    pub(crate) fn at_crash([pc, sp, frame]: [u64; 3]) -> Self {
         Self { pc, sp, unwind: [0, sp, frame], futex: None }
     }
 }

@@ -77,7 +77,7 @@ impl Stop {
         }
     }
 
-    /// The registers in the order of `Registers::at_fault`, and the exit status if this thread ends its process.
+    /// The registers in the order of `Registers::at_crash`, and the exit status if this thread ends its process.
     pub(crate) fn registers(&self) -> Option<([u64; 3], Option<u8>)> {
         // SAFETY: zeroes are valid registers, and the kernel writes at most as many bytes as the vector says.
         let (is_read, all) = unsafe {

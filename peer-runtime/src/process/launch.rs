@@ -18,7 +18,7 @@ pub(crate) use host::{
 };
 pub(crate) use placement::{PLACEMENT, is_placed, place};
 #[cfg(feature = "test")]
-pub(crate) use placement::{fault, machines};
+pub(crate) use placement::{machines, problem};
 
 use program::program_of;
 
@@ -57,8 +57,8 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         // Without this argument, main would run instead of the node. `MAIN` is not checked: behind a prefix it may be
         // part of another argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
-            let fault = format!("the argument `{SELF}` is missing, without which the process does not become a node");
-            return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {fault}")));
+            let problem = format!("the argument `{SELF}` is missing, without which the process does not become a node");
+            return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {problem}")));
         }
         if let Some(arg) = args.iter().find(|arg| arg.as_bytes().contains(&0)) {
             return Err(Error::bad_option(format!("`post_process_args` returned {arg:?}: it contains a NUL byte")));

@@ -28,7 +28,7 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     }
     let term = match Reader::new(bytes).skip().and_then(Term::decode) {
         Ok(term) => term,
-        Err(fault) => return fault.to_string(),
+        Err(problem) => return problem.to_string(),
     };
     let mut short = Short(String::new());
     if write!(short, "{term}").is_err() {

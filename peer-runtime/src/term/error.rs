@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::display::shown;
-use super::reader::{Fault, Reader};
+use super::reader::{Problem, Reader};
 
 /// The error of a value that is no term, and of a term that is not the value.
 ///
@@ -57,8 +57,8 @@ impl serde::de::Error for InvalidTerm {
     }
 }
 
-impl From<Fault> for InvalidTerm {
-    fn from(fault: Fault) -> Self {
-        Self::new(fault)
+impl From<Problem> for InvalidTerm {
+    fn from(problem: Problem) -> Self {
+        Self::new(problem)
     }
 }

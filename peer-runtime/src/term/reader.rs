@@ -17,7 +17,7 @@ pub(super) const LONGEST_ATOM: usize = 255;
 
 /// Why bytes are not a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Fault {
+pub(crate) enum Problem {
     #[error("the bytes end within a term")]
     Short,
     #[error("no term begins with the byte {0}")]
@@ -107,7 +107,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads bytes that are one whole term of at most so many levels.
-    pub(super) fn whole(bytes: &'a [u8], depth: usize) -> Result<Self, Fault> {
+    pub(super) fn whole(bytes: &'a [u8], depth: usize) -> Result<Self, Problem> {
         let mut reader = Self::new(bytes);
         reader.check_depth(depth)?;
         reader.end()?;
@@ -119,62 +119,62 @@ impl<'a> Reader<'a> {
     }
 
     /// Fails if bytes are left.
-    pub(crate) fn end(&self) -> Result<(), Fault> {
-        if self.0.is_empty() { Ok(()) } else { Err(Fault::Rest(self.0.len())) }
+    pub(crate) fn end(&self) -> Result<(), Problem> {
+        if self.0.is_empty() { Ok(()) } else { Err(Problem::Rest(self.0.len())) }
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Fault> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Fault::Short)?;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], Problem> {
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(Problem::Short)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Fault::Short)?;
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
+        let (taken, rest) = self.0.split_first_chunk().ok_or(Problem::Short)?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    fn u8(&mut self) -> Result<u8, Fault> {
+    fn u8(&mut self) -> Result<u8, Problem> {
         self.array().map(|[byte]| byte)
     }
 
-    fn u16(&mut self) -> Result<usize, Fault> {
+    fn u16(&mut self) -> Result<usize, Problem> {
         self.array().map(|bytes| u16::from_be_bytes(bytes).into())
     }
 
-    fn u32(&mut self) -> Result<u32, Fault> {
+    fn u32(&mut self) -> Result<u32, Problem> {
         self.array().map(u32::from_be_bytes)
     }
 
-    fn length(&mut self) -> Result<usize, Fault> {
+    fn length(&mut self) -> Result<usize, Problem> {
         Ok(self.u32()? as usize)
     }
 
     /// A number of parts with at least `each` bytes.
-    fn count(&self, parts: usize, each: usize) -> Result<usize, Fault> {
-        if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Fault::Short) }
+    fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
+        if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Problem::Short) }
     }
 
-    pub(crate) fn atom(&mut self) -> Result<Cow<'a, str>, Fault> {
+    pub(crate) fn atom(&mut self) -> Result<Cow<'a, str>, Problem> {
         let tag = self.u8()?;
         let length = match tag {
             tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => self.u8()?.into(),
             tag::ATOM_UTF8 | tag::ATOM => self.u16()?,
-            _ => return Err(Fault::Other("an atom")),
+            _ => return Err(Problem::Other("an atom")),
         };
         let name = self.take(length)?;
         let name = match tag {
             // In Latin-1, each byte is the number of its character.
             tag::SMALL_ATOM | tag::ATOM if !name.is_ascii() => name.iter().map(|byte| char::from(*byte)).collect(),
-            _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Fault::Atom)?),
+            _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Problem::Atom)?),
         };
         let is_long = name.len() > LONGEST_ATOM && name.chars().nth(LONGEST_ATOM).is_some();
-        if is_long { Err(Fault::Atom) } else { Ok(name) }
+        if is_long { Err(Problem::Atom) } else { Ok(name) }
     }
 
     /// The next piece.
-    pub(crate) fn next(&mut self) -> Result<Token<'a>, Fault> {
+    pub(crate) fn next(&mut self) -> Result<Token<'a>, Problem> {
         let all = self.0;
         let tag = self.u8()?;
         Ok(match tag {
@@ -190,7 +190,7 @@ impl<'a> Reader<'a> {
                 let text = self.take(31)?;
                 let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
                 let float = std::str::from_utf8(text).ok().and_then(|text| text.trim().parse().ok());
-                Token::Float(finite(float.ok_or(Fault::Float)?)?)
+                Token::Float(finite(float.ok_or(Problem::Float)?)?)
             }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => {
                 self.0 = all;
@@ -206,7 +206,7 @@ impl<'a> Reader<'a> {
                 match (self.take(length)?, bits) {
                     (bytes @ [], 0) | (bytes @ [_, ..], 8) => Token::Binary(bytes),
                     (bytes @ [_, ..], 1..8) => Token::Bits(bytes, bits),
-                    _ => return Err(Fault::Bits),
+                    _ => return Err(Problem::Bits),
                 }
             }
             tag::NIL => Token::Nil,
@@ -260,17 +260,17 @@ impl<'a> Reader<'a> {
             }
             tag::EXPORT => {
                 let (_module, _function) = (self.atom()?, self.atom()?);
-                let tag::SMALL_INTEGER = self.u8()? else { return Err(Fault::Other("a function")) };
+                let tag::SMALL_INTEGER = self.u8()? else { return Err(Problem::Other("a function")) };
                 let _arity = self.u8()?;
                 Token::Function(&all[..all.len() - self.0.len()])
             }
             tag::NEW_FUNCTION => {
                 // The length counts itself.
-                let length = self.length()?.checked_sub(4).ok_or(Fault::Short)?;
+                let length = self.length()?.checked_sub(4).ok_or(Problem::Short)?;
                 self.take(length)?;
                 Token::Function(&all[..all.len() - self.0.len()])
             }
-            other => return Err(Fault::Tag(other)),
+            other => return Err(Problem::Tag(other)),
         })
     }
 
@@ -291,7 +291,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The characters of the next term, if it is an atom, a binary or a string.
-    pub(super) fn text(&mut self) -> Result<Option<Cow<'a, str>>, Fault> {
+    pub(super) fn text(&mut self) -> Result<Option<Cow<'a, str>>, Problem> {
         Ok(match self.next()? {
             Token::Atom(text) => Some(text),
             Token::Binary(bytes) => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
@@ -310,12 +310,12 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn creation(&mut self, is_long: bool) -> Result<u32, Fault> {
+    fn creation(&mut self, is_long: bool) -> Result<u32, Problem> {
         if is_long { self.u32() } else { self.u8().map(u32::from) }
     }
 
     /// Skips one whole term of any depth, and returns its bytes.
-    pub(crate) fn skip(&mut self) -> Result<&'a [u8], Fault> {
+    pub(crate) fn skip(&mut self) -> Result<&'a [u8], Problem> {
         let all = self.0;
         let mut left = 1;
         while left > 0 {
@@ -328,7 +328,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The first key that a map in the remaining terms has twice.
-    pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Fault> {
+    pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
         let mut keys = Vec::new();
         while !self.0.is_empty() {
             if self.small_integer().is_none()
@@ -349,7 +349,7 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
-    fn check_depth(&mut self, depth: usize) -> Result<(), Fault> {
+    fn check_depth(&mut self, depth: usize) -> Result<(), Problem> {
         let mut open = vec![self.next()?.parts()];
         while let Some(left) = open.last_mut() {
             if *left == 0 {
@@ -363,7 +363,7 @@ impl<'a> Reader<'a> {
             let parts = self.next()?.parts();
             if parts > 0 {
                 if open.len() >= depth {
-                    return Err(Fault::Deep(depth));
+                    return Err(Problem::Deep(depth));
                 }
                 open.push(parts);
             }
@@ -371,25 +371,25 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    pub(crate) fn tuple(&mut self) -> Result<usize, Fault> {
+    pub(crate) fn tuple(&mut self) -> Result<usize, Problem> {
         match self.next()? {
             Token::Tuple(items) => Ok(items),
-            _ => Err(Fault::Other("a tuple")),
+            _ => Err(Problem::Other("a tuple")),
         }
     }
 
-    pub(crate) fn unsigned(&mut self) -> Result<u64, Fault> {
+    pub(crate) fn unsigned(&mut self) -> Result<u64, Problem> {
         let number = match self.next()? {
             Token::Integer(number) => u64::try_from(number).ok(),
             Token::Big { is_negative: false, digits } => magnitude(digits).and_then(|number| number.try_into().ok()),
             _ => None,
         };
-        number.ok_or(Fault::Other("a number of 64 bits"))
+        number.ok_or(Problem::Other("a number of 64 bits"))
     }
 }
 
-fn finite(float: f64) -> Result<f64, Fault> {
-    if float.is_finite() { Ok(float) } else { Err(Fault::Float) }
+fn finite(float: f64) -> Result<f64, Problem> {
+    if float.is_finite() { Ok(float) } else { Err(Problem::Float) }
 }
 
 /// A big integer, as a small one if it fits.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use super::reader::{DEPTH, DEPTH_OF_VALUES, Fault};
+use super::reader::{DEPTH, DEPTH_OF_VALUES, Problem};
 use super::{Atom, Charlist, InvalidTerm, Pairs, Pid, Reference, Term, tag};
 
 mod hostile;
@@ -360,10 +360,10 @@ fn an_error_names_the_field_and_shows_the_term() {
     assert_eq!(error(f32::INFINITY), "field `limits.load`: inf is no float of Erlang");
     let error = Term::new(&HashMap::from([("a", f64::NAN)])).unwrap_err().to_string();
     assert_eq!(error, r#"field `<<"a">>`: NaN is no float of Erlang"#);
-    assert_eq!(Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(), Fault::Float.to_string());
+    assert_eq!(Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(), Problem::Float.to_string());
     let long = Atom::new("é".repeat(256));
     assert_eq!(Term::new(&long).unwrap_err().to_string(), "an atom has at most 255 characters");
-    assert_eq!(Term::new(&Term::Atom(long)).unwrap_err().to_string(), Fault::Atom.to_string());
+    assert_eq!(Term::new(&Term::Atom(long)).unwrap_err().to_string(), Problem::Atom.to_string());
     is(Atom::new("é".repeat(255)), &format!("'{}'", "é".repeat(255)));
     let mut out = vec![1];
     assert!(super::append(&(1, f64::NAN), &mut out).is_err() && out == [1]);

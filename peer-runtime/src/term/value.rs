@@ -7,7 +7,7 @@ use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::mapping::TERM;
-use super::reader::{DEPTH, Fault, Reader, Token};
+use super::reader::{DEPTH, Problem, Reader, Token};
 use super::writer;
 
 /// An atom: the name of a constant, such as `ok`.
@@ -209,11 +209,11 @@ impl Eq for Term {}
 
 impl Term {
     /// Reads one term without its version.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Problem> {
         Self::read(&mut Reader::whole(bytes, DEPTH)?)
     }
 
-    fn read_all(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, Fault> {
+    fn read_all(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, Problem> {
         let mut terms = Vec::with_capacity(items);
         for _ in 0..items {
             terms.push(Self::read(reader)?);
@@ -221,7 +221,7 @@ impl Term {
         Ok(terms)
     }
 
-    fn read_record(reader: &mut Reader<'_>, count: usize, is_exported: bool, names: &[u8]) -> Result<Self, Fault> {
+    fn read_record(reader: &mut Reader<'_>, count: usize, is_exported: bool, names: &[u8]) -> Result<Self, Problem> {
         let mut names = Reader::new(names);
         let mut next_name = || names.atom().map(|name| Atom::new(name.into_owned()));
         let (name, mut fields) = (Box::new((next_name()?, next_name()?)), Vec::new());
@@ -232,7 +232,7 @@ impl Term {
     }
 
     /// Reads one term. The reader is from [`Reader::whole`], so the depth is bounded, and so is the memory.
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Fault> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Problem> {
         if let Some(number) = reader.small_integer() {
             return Ok(Self::Integer(number));
         }

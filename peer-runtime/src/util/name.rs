@@ -74,7 +74,7 @@ pub(crate) fn for_file(path: &str, longest: usize) -> String {
 }
 
 /// What is wrong with the name that an option sets, if anything.
-pub(crate) fn fault(name: &str) -> Option<&'static str> {
+pub(crate) fn problem(name: &str) -> Option<&'static str> {
     if name.is_empty() {
         Some("it is empty")
     } else if name.len() > LONGEST {
@@ -134,7 +134,7 @@ fn origin_name() -> String {
         let exe = std::env::current_exe().ok()?;
         Some(exe.file_stem()?.to_string_lossy().into_owned())
     });
-    let package = package.filter(|name| fault(name).is_none()).unwrap_or_else(|| "origin".to_owned());
+    let package = package.filter(|name| problem(name).is_none()).unwrap_or_else(|| "origin".to_owned());
     format!("{package}-{}", std::process::id())
 }
 
@@ -208,7 +208,7 @@ mod tests {
             ("suite::a\u{1b}[b \u{202e}c::here", "suite-abc-"),
         ] {
             let name = from_function(path);
-            assert!(name.starts_with(prefix) && fault(&name).is_none(), "{name}");
+            assert!(name.starts_with(prefix) && problem(&name).is_none(), "{name}");
         }
         let long = from_function(&format!("suite::x{}::here", "測".repeat(64)));
         assert!(long.len() <= 64 && long.ends_with(&format!("-{}", std::process::id())), "{long}");

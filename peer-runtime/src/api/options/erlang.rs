@@ -154,7 +154,7 @@ impl Erlang {
 
     /// Uses the first installation in `PATH` that has this release of OTP.
     pub(super) fn select(&mut self, release: &str) -> Result<(), Error> {
-        let refuse = |fault| Err(Error::option("release", format!("{release:?}"), fault));
+        let refuse = |problem| Err(Error::option("release", format!("{release:?}"), problem));
         if release.parse::<u8>().is_err() {
             return refuse("write a major release of OTP, such as \"27\"");
         }

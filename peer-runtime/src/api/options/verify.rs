@@ -19,8 +19,8 @@ const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
 const NUL: &str = "it contains a NUL byte";
 
-fn refuse(option: &str, value: impl Display, fault: impl Display) -> Result<(), Error> {
-    Err(Error::option(option, value, fault))
+fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<(), Error> {
+    Err(Error::option(option, value, problem))
 }
 
 impl StartOptions {
@@ -29,12 +29,12 @@ impl StartOptions {
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
-        if let Some((name, fault)) = self.name.as_ref().and_then(|name| Some((name, name::fault(name)?))) {
-            return refuse("name", format!("{name:?}"), fault);
+        if let Some((name, problem)) = self.name.as_ref().and_then(|name| Some((name, name::problem(name)?))) {
+            return refuse("name", format!("{name:?}"), problem);
         }
         self.verify_host()?;
-        if let Some((exec, fault)) = self.exec.as_ref().and_then(|exec| Some((exec, exec.fault()?))) {
-            return refuse("exec", exec, fault);
+        if let Some((exec, problem)) = self.exec.as_ref().and_then(|exec| Some((exec, exec.problem()?))) {
+            return refuse("exec", exec, problem);
         }
         if self.exec.is_none()
             && !self.is_erlang()
@@ -60,8 +60,8 @@ impl StartOptions {
         }
         for (key, value) in &self.env {
             if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
-                let fault = "the name of a variable must not be empty, and cannot contain `=` or a NUL byte";
-                return refuse("env", format!("{key:?}"), fault);
+                let problem = "the name of a variable must not be empty, and cannot contain `=` or a NUL byte";
+                return refuse("env", format!("{key:?}"), problem);
             }
             if matches!(value, EnvValue::Set(value) if has_nul(value)) {
                 return refuse("env", format!("{key:?}"), "its value contains a NUL byte");
@@ -70,32 +70,32 @@ impl StartOptions {
         if let Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) = self.shutdown
             && within < SHORTEST_SHUTDOWN
         {
-            let fault = format!("it must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
-            return refuse("shutdown", self.shutdown, fault);
+            let problem = format!("it must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
+            return refuse("shutdown", self.shutdown, problem);
         }
         if let Some(host) = &self.on {
             if self.detached == Some(false) {
                 return refuse("detached", false, "a node on another host cannot use this terminal");
             }
             if let Some(ready) = self.ready.as_ref().filter(|ready| ready.0.is_local()) {
-                let fault = format!("it checks this machine, not host `{host}`");
-                return Err(Error::option("ready", ready, fault)
+                let problem = format!("it checks this machine, not host `{host}`");
+                return Err(Error::option("ready", ready, problem)
                     .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
             }
         }
         if self.detached == Some(false) && self.connection == Connection::StandardIo {
-            let fault = "the control connection uses standard I/O; set `connection: Connection::Tcp(0)` to keep the \
+            let problem = "the control connection uses standard I/O; set `connection: Connection::Tcp(0)` to keep the \
                 terminal";
-            return refuse("detached", false, fault);
+            return refuse("detached", false, problem);
         }
         if self.detached == Some(false) && self.input == Input::Fed {
-            let fault = "a node that keeps the terminal reads from it; remove `detached: false` to feed the node";
-            return refuse("input", "Fed", fault);
+            let problem = "a node that keeps the terminal reads from it; remove `detached: false` to feed the node";
+            return refuse("input", "Fed", problem);
         }
         match self.frame_limit {
             Some(limit) if !FRAME_LIMITS.contains(&limit) => {
-                let fault = format!("it must be between {} and {} bytes", FRAME_LIMITS.start(), FRAME_LIMITS.end());
-                refuse("frame_limit", limit, fault)
+                let problem = format!("it must be between {} and {} bytes", FRAME_LIMITS.start(), FRAME_LIMITS.end());
+                refuse("frame_limit", limit, problem)
             }
             _ => Ok(()),
         }
@@ -161,8 +161,8 @@ impl StartOptions {
             ("on", self.on.is_some(), "write `exec: (\"ssh\", [host, \"erl\"])`"),
             ("detached", self.detached == Some(false), "the origin always reads its output"),
         ];
-        if let Some((option, _, fault)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
-            return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {fault}"));
+        if let Some((option, _, problem)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
+            return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {problem}"));
         }
         Ok(())
     }
@@ -194,8 +194,8 @@ impl StartOptions {
             }
             return Ok(());
         };
-        if let Some(fault) = program.fault() {
-            return refuse("program", program, fault);
+        if let Some(problem) = program.problem() {
+            return refuse("program", program, problem);
         }
         let of_nodes = [
             (
@@ -216,9 +216,9 @@ impl StartOptions {
             ),
             ("frame_limit", self.frame_limit.map(|limit| limit.to_string()), "a `program` exchanges no messages"),
         ];
-        for (option, value, fault) in of_nodes {
+        for (option, value, problem) in of_nodes {
             if let Some(value) = value {
-                return refuse(option, value, format!("{fault}: remove it, or `program`"));
+                return refuse(option, value, format!("{problem}: remove it, or `program`"));
             }
         }
         Ok(())
@@ -226,16 +226,16 @@ impl StartOptions {
 
     fn verify_ready(&self) -> Result<(), Error> {
         let Some(ready) = &self.ready else { return Ok(()) };
-        let fault = match ready.0 {
+        let problem = match ready.0 {
             _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => {
                 Some("only a `program` or the server of `exec` needs it: this node reports when it has started")
             }
             ReadyCondition::Line(_) if !self.relays_console() => {
                 Some("with `detached: false`, the origin gets no output")
             }
-            _ => ready.0.fault(),
+            _ => ready.0.problem(),
         };
-        fault.map_or(Ok(()), |fault| refuse("ready", ready, fault))
+        problem.map_or(Ok(()), |problem| refuse("ready", ready, problem))
     }
 
     fn verify_host(&self) -> Result<(), Error> {
@@ -245,25 +245,25 @@ impl StartOptions {
                 && !self.is_erlang()
                 && !name::full_host().contains('.')
             {
-                let fault = format!("this machine's name `{}` has no domain; set `host`", name::full_host());
-                return refuse("longnames", true, fault);
+                let problem = format!("this machine's name `{}` has no domain; set `host`", name::full_host());
+                return refuse("longnames", true, problem);
             }
             return Ok(());
         };
-        let fault = match (self.longnames, host.contains('.')) {
+        let problem = match (self.longnames, host.contains('.')) {
             _ if host.contains('@') => Some("it contains `@`; set the part before it with the option `name`"),
-            _ if name::fault(host).is_some() => name::fault(host),
+            _ if name::problem(host).is_some() => name::problem(host),
             (Some(true), false) => Some("a long name needs a domain, such as \"db1.test\""),
             (Some(false), true) => Some("a short name has no domain: remove `longnames: false`"),
             _ => None,
         };
-        fault.map_or(Ok(()), |fault| refuse("host", format!("{host:?}"), fault))
+        problem.map_or(Ok(()), |problem| refuse("host", format!("{host:?}"), problem))
     }
 }
 
 impl Exec {
     /// Why it cannot be executed, if that is certain.
-    fn fault(&self) -> Option<&'static str> {
+    fn problem(&self) -> Option<&'static str> {
         if self.program.as_os_str().is_empty() {
             return Some("the program is empty");
         }
@@ -283,13 +283,13 @@ impl ReadyCondition {
     }
 
     /// Why it is never ready, if that is certain.
-    fn fault(&self) -> Option<&'static str> {
+    fn problem(&self) -> Option<&'static str> {
         match self {
             Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
             Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
             Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
             Self::File(path) if path.as_os_str().is_empty() => Some("the path is empty"),
-            Self::Probe(command) => command.fault(),
+            Self::Probe(command) => command.problem(),
             _ => None,
         }
     }

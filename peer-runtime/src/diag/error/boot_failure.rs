@@ -14,7 +14,7 @@ use crate::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {
-    Spawn(SpawnFault),
+    Spawn(SpawnProblem),
     /// There is no connection to its host.
     Host(HostFailure),
     Down {
@@ -32,7 +32,7 @@ pub(crate) enum BootFailure {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum SpawnFault {
+pub(crate) enum SpawnProblem {
     /// The origin could not listen for the peer: it had too few descriptors.
     Listen(String),
     /// The program could not be executed. `option` is the start option that names it.
@@ -52,7 +52,7 @@ pub(crate) enum BootPhase {
         /// What the last attempt found.
         last: Option<String>,
         /// Why it could never become ready.
-        fault: Option<String>,
+        problem: Option<String>,
         /// What to change, if the attempts showed that.
         advice: Option<String>,
     },
@@ -64,7 +64,7 @@ pub(crate) enum BootPhase {
     Joining,
 }
 
-impl SpawnFault {
+impl SpawnProblem {
     pub(crate) fn execute(option: &'static str, program: String, error: &io::Error) -> Self {
         let (kind, errno) = (error.kind(), error.raw_os_error());
         Self::Execute { option, program, kind, errno, error: error.to_string() }
@@ -125,11 +125,11 @@ impl BootFailure {
     /// Whether the same start may work a moment later.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
-            // The keeper was gone or did not answer. A fault without a known hint means that the machine had no room.
-            Self::Spawn(SpawnFault::Execute {
+            // The keeper was gone or did not answer. A problem without a known hint means that the machine had no room.
+            Self::Spawn(SpawnProblem::Execute {
                 kind: io::ErrorKind::NotConnected | io::ErrorKind::TimedOut, ..
             }) => true,
-            Self::Spawn(fault) => fault.known_hint().is_none(),
+            Self::Spawn(problem) => problem.known_hint().is_none(),
             Self::Host(failure) => failure.is_infrastructure(),
             // An executable that did not call `enter` will not call it next time.
             Self::Down { phase: BootPhase::Hello { has_exec: true }, reason: Reason::BootTimeout, .. } => false,
@@ -141,12 +141,12 @@ impl BootFailure {
 
     pub(crate) fn hint(&self) -> Option<String> {
         let (phase, reason) = match self {
-            Self::Spawn(fault) => return Some(fault.hint()),
+            Self::Spawn(problem) => return Some(problem.hint()),
             Self::Host(failure) => return failure.hint(),
             Self::Down { phase, reason, .. } => (phase, reason),
         };
         let hint = match (phase, reason) {
-            (BootPhase::Ready { fault: Some(_), .. }, _) => {
+            (BootPhase::Ready { problem: Some(_), .. }, _) => {
                 "install the program of the probe; write its arguments as a list, as in \
                 `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
             }
@@ -184,9 +184,9 @@ impl BootFailure {
 impl fmt::Display for BootFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (phase, reason, explanation, by_kill, timeout, command_line, outdated) = match self {
-            Self::Spawn(SpawnFault::Listen(error)) => return write!(f, "cannot listen for its connection: {error}"),
+            Self::Spawn(SpawnProblem::Listen(error)) => return write!(f, "cannot listen for its connection: {error}"),
             Self::Host(failure) => return failure.fmt(f),
-            Self::Spawn(SpawnFault::Execute { program, error, .. }) => {
+            Self::Spawn(SpawnProblem::Execute { program, error, .. }) => {
                 return write!(f, "cannot execute `{program}`: {error}");
             }
             Self::Down { phase, reason, explanation, by_kill, timeout, command_line, outdated } => {
@@ -198,9 +198,9 @@ impl fmt::Display for BootFailure {
             _ => ("the node", "while booting"),
         };
         match (phase, reason) {
-            (BootPhase::Ready { fault: Some(fault), .. }, _) => f.write_str(fault)?,
+            (BootPhase::Ready { problem: Some(problem), .. }, _) => f.write_str(problem)?,
             #[cfg(feature = "erlang")]
-            (BootPhase::Erlang(fault), _) => f.write_str(fault)?,
+            (BootPhase::Erlang(problem), _) => f.write_str(problem)?,
             (BootPhase::Ready { waited_for, last, .. }, Reason::BootTimeout) => {
                 write!(f, "{what} was not ready within {timeout}: waited for {waited_for}")?;
                 last.iter().try_for_each(|last| write!(f, "\n{last}"))?;

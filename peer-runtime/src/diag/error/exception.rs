@@ -13,7 +13,7 @@ use crate::term::{InvalidTerm, Term};
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// A fault: `error(badarg)`, and what Elixir raises.
+    /// A problem: `error(badarg)`, and what Elixir raises.
     Error,
     /// The end of the process: `exit(normal)`.
     Exit,

@@ -15,13 +15,13 @@ pub(crate) struct HostFailure {
     pub(crate) host: String,
     /// The program that connects to it, such as `ssh`.
     pub(crate) launcher: String,
-    pub(crate) fault: HostFault,
+    pub(crate) problem: HostProblem,
     /// The last words of the launcher.
     pub(crate) said: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum HostFault {
+pub(crate) enum HostProblem {
     /// The launcher could not be executed.
     NotExecuted(io::ErrorKind, String),
     /// The host was reached, and the program could not be started there.
@@ -137,7 +137,7 @@ impl HostFailure {
         // What Docker printed before a complete pull explains nothing.
         let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
         // A launcher that still runs has met no final error.
-        let fits = |is_passing: bool| is_passing || !matches!(self.fault, HostFault::TimedOut(_));
+        let fits = |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
         SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
     }
 
@@ -156,24 +156,24 @@ impl HostFailure {
 
     /// Whether the same start may work a moment later.
     pub(crate) fn is_infrastructure(&self) -> bool {
-        match (&self.fault, self.known()) {
-            (HostFault::Spawn { kind, .. } | HostFault::Copy { kind, .. }, _) => {
+        match (&self.problem, self.known()) {
+            (HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. }, _) => {
                 matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut)
             }
             (_, Some((.., infrastructure))) => *infrastructure,
-            (fault, None) => matches!(fault, HostFault::TimedOut(_)),
+            (problem, None) => matches!(problem, HostProblem::TimedOut(_)),
         }
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
         let shell_says = |text| self.said.contains(&format!(" {}: {text}", self.launcher));
-        if matches!(self.fault, HostFault::NotExecuted(io::ErrorKind::NotFound, _))
+        if matches!(self.problem, HostProblem::NotExecuted(io::ErrorKind::NotFound, _))
             || ["not found", "command not found"].into_iter().any(shell_says)
         {
             return Some(format!("install `{}` on this machine", self.launcher));
         }
-        match (&self.fault, self.known()) {
-            (HostFault::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
+        match (&self.problem, self.known()) {
+            (HostProblem::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
                 Some(match cargo::build_command(Path::new(program)) {
                     Some(command) => format!("build it here first: `{command}`"),
                     None => format!(
@@ -182,7 +182,7 @@ impl HostFailure {
                     ),
                 })
             }
-            (HostFault::TimedOut(_), known) => {
+            (HostProblem::TimedOut(_), known) => {
                 let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
                 Some(known.map_or_else(|| longer.to_owned(), |(_, hint, _)| format!("{hint}; {longer}")))
             }
@@ -194,19 +194,19 @@ impl HostFailure {
 
 impl fmt::Display for HostFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { host, launcher, fault, said } = self;
-        match fault {
-            HostFault::Spawn { program, error, .. } => write!(f, "cannot start `{program}` on host {host}: {error}")?,
-            HostFault::Copy { error, .. } => write!(f, "cannot copy files to host {host}: {error}")?,
-            HostFault::NotExecuted(_, error) => {
+        let Self { host, launcher, problem, said } = self;
+        match problem {
+            HostProblem::Spawn { program, error, .. } => write!(f, "cannot start `{program}` on host {host}: {error}")?,
+            HostProblem::Copy { error, .. } => write!(f, "cannot copy files to host {host}: {error}")?,
+            HostProblem::NotExecuted(_, error) => {
                 write!(f, "cannot reach host {host}: cannot execute `{launcher}`: {error}")?;
             }
-            HostFault::Ended(reason) => write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?,
-            HostFault::TimedOut(limit) => {
+            HostProblem::Ended(reason) => write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?,
+            HostProblem::TimedOut(limit) => {
                 let limit = display(*limit);
                 write!(f, "cannot reach host {host}: `{launcher}` has not started a node there within {limit}")?;
             }
-            HostFault::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
+            HostProblem::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
         }
         let words = said.trim().lines().map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
         words.into_iter().try_for_each(|line| write!(f, "\n{launcher}: {line}"))
@@ -221,18 +221,18 @@ mod tests {
     fn the_last_error_decides() {
         let pulling = "Unable to find image 'db:1' locally\n";
         let pulled = format!("{pulling}Status: Downloaded newer image for db:1\n");
-        let ended = || HostFault::Ended(Reason::Exited(1));
+        let ended = || HostProblem::Ended(Reason::Exited(1));
         let cases = [
             (ended(), format!("{pulling}manifest unknown"), "check the name of the image", false),
             (ended(), format!("{pulling}toomanyrequests"), "the image cannot be pulled now", true),
             (ended(), format!("{pulled}bind source path does not exist"), "the Docker daemon cannot see", false),
             (ended(), format!("{pulled}network lab not found"), "none", false),
-            (HostFault::TimedOut(Duration::ZERO), pulling.to_owned(), "to wait longer", true),
+            (HostProblem::TimedOut(Duration::ZERO), pulling.to_owned(), "to wait longer", true),
             (ended(), "failed to connect to the docker API".to_owned(), "start the Docker daemon", true),
             (ended(), "Unable to allocate resources: Socket timed out on send/recv".to_owned(), "Slurm is busy", true),
         ];
-        for (fault, said, hint, is_infrastructure) in cases {
-            let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), fault, said };
+        for (problem, said, hint, is_infrastructure) in cases {
+            let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), problem, said };
             assert!(failure.hint().as_deref().unwrap_or("none").starts_with(hint), "{failure:?}");
             assert_eq!(failure.is_infrastructure(), is_infrastructure, "{failure:?}");
         }

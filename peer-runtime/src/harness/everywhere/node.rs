@@ -13,7 +13,7 @@ use crate::api::mailbox::Address;
 use crate::diag::failure;
 use crate::diag::panic::{self, Skip};
 use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test};
-use crate::harness::outcome::{Fault, RankError};
+use crate::harness::outcome::{Problem, RankError};
 use crate::node;
 use crate::os;
 use crate::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
@@ -86,14 +86,14 @@ pub(super) fn is_failing() -> bool {
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
         Ok(job) => run(job).await,
-        Err(fault) => Err(failed(format!("cannot decode its job: {fault}"))),
+        Err(problem) => Err(failed(format!("cannot decode its job: {problem}"))),
     };
     codec::encoded(&result)
 }
 
 /// Decodes the result of [`run_rank`].
 pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
-    codec::from_postcard(encoded).unwrap_or_else(|fault| Err(failed(format!("cannot decode its result: {fault}"))))
+    codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode its result: {problem}"))))
 }
 
 async fn run(job: Job) -> Result<(), RankError> {
@@ -172,7 +172,7 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
 }
 
 fn returned(error: BodyError) -> RankError {
-    let infrastructure = Fault::Returned(error.clone()).is_infrastructure();
+    let infrastructure = Problem::Returned(error.clone()).is_infrastructure();
     let (text, place, at) = match error {
         BodyError::Failed { text, location, at, .. } => (text, Some(location), at),
         BodyError::Error(error) => (error.to_string(), None, SystemTime::now()),

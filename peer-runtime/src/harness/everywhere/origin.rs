@@ -7,7 +7,7 @@ use crate::api::codec;
 use crate::api::mailbox::Mailbox;
 use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Test};
-use crate::harness::outcome::{Fault, RankCause, RankError, RankFailure};
+use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
 use crate::origin::{Peer, attach};
 use crate::scope::{self, Scope};
 use crate::util::io_thread::{self, Pending};
@@ -34,9 +34,9 @@ struct Ranks {
 }
 
 /// Runs the body of `test` on all `nodes` until all have passed or one has failed.
-pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Fault> {
+pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Problem> {
     let Some(scope) = scope::scope() else {
-        return Err(Fault::Returned(BodyError::Other("a test without a scope".to_owned())));
+        return Err(Problem::Returned(BodyError::Other("a test without a scope".to_owned())));
     };
     let _barriers = OwnBarriers::new(&scope, nodes);
     let mut ranks = Ranks::start(test, nodes, scope);
@@ -48,9 +48,9 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Fault
     match ranks.first_cause() {
         None => Ok(()),
         Some(RankFailure { cause: RankCause::Reported(RankError::Skipped { why, .. }), .. }) => {
-            Err(Fault::Skipped(why))
+            Err(Problem::Skipped(why))
         }
-        Some(failed) => Err(Fault::Rank(Box::new(failed))),
+        Some(failed) => Err(Problem::Rank(Box::new(failed))),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::first_cause::FirstCause;
 use super::peers::Peers;
-use super::problem::Fault;
+use super::problem::Problem;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
 use crate::scope::{Line, Scope};
 
@@ -13,7 +13,7 @@ use crate::scope::{Line, Scope};
 #[derive(Default)]
 pub(crate) struct AttemptOutcome {
     /// Why it did not pass. For a test with `#[should_panic]` also the panic that made it pass.
-    pub(crate) fault: Option<Fault>,
+    pub(crate) problem: Option<Problem>,
     /// What went wrong on a node before the attempt failed.
     pub(crate) first_cause: Option<FirstCause>,
     /// For a test this includes the hooks before it, but not those after it.
@@ -27,8 +27,8 @@ pub(crate) struct AttemptOutcome {
     pub(crate) directory: Option<PathBuf>,
     /// The threads that were abandoned.
     pub(crate) blocked: Vec<Blocked>,
-    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its fault.
-    pub(crate) later: Vec<(String, Fault)>,
+    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
+    pub(crate) later: Vec<(String, Problem)>,
     /// The reason of a `peer::skip` that had no effect, because a spawned task or thread called it.
     pub(crate) lost_skip: Option<String>,
     /// When the body failed.
@@ -45,7 +45,7 @@ impl AttemptOutcome {
         #[cfg(feature = "harness")]
         if self.files.is_none()
             && crate::harness::bundle::is_wanted()
-            && !self.fault.as_ref().is_some_and(Fault::is_skip)
+            && !self.problem.as_ref().is_some_and(Problem::is_skip)
         {
             let nodes: Vec<_> = scope.and_outer().flat_map(Scope::peers).map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
@@ -53,20 +53,20 @@ impl AttemptOutcome {
         }
     }
 
-    /// Finds the first cause of the fault, from the peers and the output. Weaker evidence becomes comments.
+    /// Finds the first cause of the problem, from the peers and the output. Weaker evidence becomes comments.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
-        let Some(fault) = &self.fault else { return };
-        let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), fault, failed_at);
+        let Some(problem) = &self.problem else { return };
+        let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), problem, failed_at);
         (self.first_cause, self.failed_at) = (cause, Some(failed_at));
         self.comments.extend(notes);
     }
 
-    /// Removes the backtrace of a remote panic from the output if the fault already contains it.
+    /// Removes the backtrace of a remote panic from the output if the problem already contains it.
     pub(crate) fn drop_repeated_backtrace(&mut self) {
-        let fault = self.fault.as_ref().map(Fault::to_string).unwrap_or_default();
+        let problem = self.problem.as_ref().map(Problem::to_string).unwrap_or_default();
         let is_repeated = |text: &str| {
             let location = text.strip_prefix(BACKTRACE_OF).and_then(|rest| rest.strip_suffix(':'));
-            location.is_some_and(|location| fault.contains(location)) && fault.contains(REMOTE_BACKTRACE)
+            location.is_some_and(|location| problem.contains(location)) && problem.contains(REMOTE_BACKTRACE)
         };
         let mut within = None;
         self.output.retain(|line| {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::node_panics::unwound;
 use super::peers::Peers;
-use super::problem::Fault;
+use super::problem::Problem;
 use crate::diag::reason::Reason;
 use crate::harness::declare::BodyError;
 use crate::scope::{Line, PrintedPanic, Scope};
@@ -32,7 +32,7 @@ pub(crate) struct FirstCause {
     pub(crate) before: Option<Duration>,
 }
 
-impl Fault {
+impl Problem {
     /// When it happened: at the panic, or at the `?` that returned the error. If that is unknown, now.
     pub(crate) fn at(&self) -> Instant {
         let at = match self.innermost() {
@@ -60,18 +60,18 @@ impl FirstCause {
         words.filter(|word| word.contains(".rs:")).collect()
     }
 
-    /// Returns the cause, and notes on weaker evidence. Leaves out events that the test knows of or that `fault` mentions.
+    /// Returns the cause, and notes on weaker evidence. Leaves out events that the test knows of or that `problem` mentions.
     pub(crate) fn find(
         scope: &Scope,
         (peers, output): (&Peers, &[Line]),
-        fault: &Fault,
+        problem: &Problem,
         failed_at: Instant,
     ) -> (Option<Self>, Vec<String>) {
-        use Fault::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
-        if !matches!(fault.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted) {
+        use Problem::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
+        if !matches!(problem.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted) {
             return (None, Vec::new());
         }
-        let (text, location) = (fault.to_string(), fault.location().unwrap_or_default());
+        let (text, location) = (problem.to_string(), problem.location().unwrap_or_default());
         // A panic that the test received may have left a lock that later calls cannot take.
         let mut panics = peers.panics.of_test(scope, output, text.contains("PoisonError"));
         panics.retain(|panic| panic.at <= failed_at && panic.location != location && !text.contains(&panic.location));
@@ -80,7 +80,7 @@ impl FirstCause {
         let hang = peers.stacks.hang(&text);
         // A failing test closes its connections, which a healthy server that only writes does not notice either.
         let is_blocked = hang.suspects.first().is_some_and(|suspect| suspect.is_strong && suspect.is_blocked);
-        let has_waited = fault.is_timeout() || hang.ignores_client && is_blocked;
+        let has_waited = problem.is_timeout() || hang.ignores_client && is_blocked;
         let evidence = Evidence { peers, output, text, since: scope.since(), failed_at, panics, hang, has_waited };
         let cause = evidence.exit(scope).or_else(|| evidence.of_running_nodes());
         let notes = evidence.notes(cause.as_ref().map_or("", |cause| &cause.what));

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::node_panics::NodePanics;
-use super::problem::Fault;
+use super::problem::Problem;
 use crate::origin::Snapshot;
 use crate::protocol::registry;
 use crate::scope::Scope;
@@ -41,13 +41,13 @@ impl Peers {
     }
 
     /// Like [`of`](Self::of). After a failure, also takes the stacks: the cause may be on another node.
-    pub(crate) fn after(scope: &Scope, fault: Option<&Fault>) -> Self {
-        let is_failure = |fault: &&Fault| !fault.is_skip();
-        let Some(fault) = fault.filter(is_failure) else { return Self::of(scope) };
+    pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
+        let is_failure = |problem: &&Problem| !problem.is_skip();
+        let Some(problem) = problem.filter(is_failure) else { return Self::of(scope) };
         let deadline = Deadline::after(QUESTIONS);
-        let peers = Self::sampled(scope, fault.is_timeout(), deadline);
+        let peers = Self::sampled(scope, problem.is_timeout(), deadline);
         let left = deadline.left();
-        peers.stacks.inspect(matches!(fault, Fault::Interrupted));
+        peers.stacks.inspect(matches!(problem, Problem::Interrupted));
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
     }
 

@@ -29,9 +29,9 @@ const TIMEOUTS: [&str; 10] = [
 
 /// Why an attempt of a test or a hook did not pass.
 #[derive(Clone, Debug)]
-pub(crate) enum Fault {
+pub(crate) enum Problem {
     /// The body panicked.
-    Panicked(PanicFault),
+    Panicked(PanicProblem),
     /// The body returned an error.
     Returned(BodyError),
     /// The body did not pass in one of the nodes.
@@ -51,9 +51,9 @@ pub(crate) enum Fault {
     /// `peer::skip`, with its reason.
     Skipped(String),
     /// A hook before the test did not pass.
-    Init { hook: String, fault: Box<Self> },
+    Init { hook: String, problem: Box<Self> },
     /// The test passed or was skipped, but a hook after it failed.
-    End { hook: String, after_skip: bool, fault: Box<Self> },
+    End { hook: String, after_skip: bool, problem: Box<Self> },
     /// Dropping the fixture of a hook failed.
     Drop(Box<Self>),
     /// The run was interrupted.
@@ -64,7 +64,7 @@ pub(crate) enum Fault {
 
 /// A panic.
 #[derive(Clone, Debug)]
-pub(crate) struct PanicFault {
+pub(crate) struct PanicProblem {
     pub(crate) message: String,
     /// When and where it happened, if this crate's panic hook saw it.
     pub(crate) at: Option<SystemTime>,
@@ -73,12 +73,12 @@ pub(crate) struct PanicFault {
     pub(crate) recorded: Option<Box<Panicked>>,
 }
 
-impl Fault {
-    /// The fault itself, without the hook in which it happened.
+impl Problem {
+    /// The problem itself, without the hook in which it happened.
     pub(crate) fn innermost(&self) -> &Self {
         match self {
-            Self::Init { fault, .. } | Self::End { fault, .. } | Self::Drop(fault) => fault.innermost(),
-            fault => fault,
+            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost(),
+            problem => problem,
         }
     }
 
@@ -86,7 +86,7 @@ impl Fault {
     pub(crate) fn is_skip(&self) -> bool {
         match self {
             Self::Skipped(_) => true,
-            Self::Init { fault, .. } => fault.is_skip(),
+            Self::Init { problem, .. } => problem.is_skip(),
             _ => false,
         }
     }
@@ -118,7 +118,7 @@ impl Fault {
         }
     }
 
-    /// The recorded panic that caused the fault.
+    /// The recorded panic that caused the problem.
     pub(crate) fn recorded_panic(&self) -> Option<&Panicked> {
         match self.innermost() {
             Self::Panicked(panic) => panic.recorded.as_deref(),
@@ -126,13 +126,13 @@ impl Fault {
         }
     }
 
-    /// Whether the machine caused the fault, not the test: a peer could not boot, or no thread could be started.
+    /// Whether the machine caused the problem, not the test: a peer could not boot, or no thread could be started.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
             Self::Boot(_) | Self::NotRun(_) => true,
             Self::Returned(error) => error.error().is_some_and(Error::is_infrastructure),
             Self::Rank(failure) => failure.is_infrastructure(),
-            Self::Init { fault, .. } => fault.is_infrastructure(),
+            Self::Init { problem, .. } => problem.is_infrastructure(),
             _ => false,
         }
     }
@@ -147,17 +147,17 @@ impl Fault {
         }
     }
 
-    /// Marks the fault as one of `hook`, which ran before the test.
+    /// Marks the problem as one of `hook`, which ran before the test.
     pub(crate) fn in_init(self, hook: String) -> Self {
         match self {
             Self::Interrupted | Self::NotRun(_) => self,
-            fault => Self::Init { hook, fault: Box::new(fault) },
+            problem => Self::Init { hook, problem: Box::new(problem) },
         }
     }
 }
 
-/// Describes the fault without its location.
-impl fmt::Display for Fault {
+/// Describes the problem without its location.
+impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Panicked(panic) => f.write_str(&panic.message),
@@ -190,9 +190,9 @@ impl fmt::Display for Fault {
                 Ok(())
             }
             Self::Skipped(why) => f.write_str(why),
-            Self::Init { fault, .. } if fault.is_skip() => write!(f, "{fault}"),
-            Self::Init { hook, fault } | Self::End { hook, fault, .. } => write!(f, "{hook} failed: {fault}"),
-            Self::Drop(fault) => write!(f, "the `Drop` of its fixture failed: {fault}"),
+            Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
+            Self::Init { hook, problem } | Self::End { hook, problem, .. } => write!(f, "{hook} failed: {problem}"),
+            Self::Drop(problem) => write!(f, "the `Drop` of its fixture failed: {problem}"),
             Self::Interrupted => f.write_str("the run was interrupted"),
             Self::NotRun(error) => write!(f, "could not run: {error}"),
         }

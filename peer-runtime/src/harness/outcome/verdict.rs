@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::problem::Fault;
+use super::problem::Problem;
 use crate::harness::declare::{ShouldPanic, Test};
 
 /// The verdict on a test or a hook.
@@ -39,30 +39,30 @@ pub(crate) enum SkippedBy {
 }
 
 impl Verdict {
-    /// The verdict on an attempt that ended with this fault.
-    pub(crate) fn of(fault: &Fault) -> Self {
-        match fault {
-            Fault::TimedOut(limit) | Fault::GraceExpired(limit) => Self::TimedOut(*limit),
-            Fault::End { fault, .. } | Fault::Drop(fault) => match Self::of(fault) {
+    /// The verdict on an attempt that ended with this problem.
+    pub(crate) fn of(problem: &Problem) -> Self {
+        match problem {
+            Problem::TimedOut(limit) | Problem::GraceExpired(limit) => Self::TimedOut(*limit),
+            Problem::End { problem, .. } | Problem::Drop(problem) => match Self::of(problem) {
                 timed_out @ Self::TimedOut(_) => timed_out,
                 _ => Self::Failed,
             },
-            fault if fault.is_infrastructure() => Self::Infrastructure,
-            Fault::Leaked(_) => Self::Leaked,
-            Fault::UnnoticedCrash(_) => Self::Crashed,
-            Fault::Skipped(why) => Self::Ignored(why.clone()),
-            Fault::Init { fault, .. } if fault.is_skip() => Self::of(fault),
-            Fault::Interrupted => Self::Interrupted,
+            problem if problem.is_infrastructure() => Self::Infrastructure,
+            Problem::Leaked(_) => Self::Leaked,
+            Problem::UnnoticedCrash(_) => Self::Crashed,
+            Problem::Skipped(why) => Self::Ignored(why.clone()),
+            Problem::Init { problem, .. } if problem.is_skip() => Self::of(problem),
+            Problem::Interrupted => Self::Interrupted,
             _ => Self::Failed,
         }
     }
 
     /// The verdict on an attempt of `test`.
-    pub(crate) fn of_attempt(test: &Test, fault: Option<&Fault>) -> Self {
-        match fault {
-            fault if passes(test, fault) => Self::Passed,
-            Some(Fault::Init { hook, fault }) if !fault.is_skip() => Self::Skipped(SkippedBy::Init(hook.clone())),
-            Some(fault) => Self::of(fault),
+    pub(crate) fn of_attempt(test: &Test, problem: Option<&Problem>) -> Self {
+        match problem {
+            problem if passes(test, problem) => Self::Passed,
+            Some(Problem::Init { hook, problem }) if !problem.is_skip() => Self::Skipped(SkippedBy::Init(hook.clone())),
+            Some(problem) => Self::of(problem),
             None => Self::Failed,
         }
     }
@@ -86,13 +86,13 @@ impl Verdict {
     }
 }
 
-/// Whether `test` passes if it ends with this fault, or with none.
-pub(crate) fn passes(test: &Test, fault: Option<&Fault>) -> bool {
-    match (test.should_panic, fault) {
+/// Whether `test` passes if it ends with this problem, or with none.
+pub(crate) fn passes(test: &Test, problem: Option<&Problem>) -> bool {
+    match (test.should_panic, problem) {
         (ShouldPanic::No, None) => true,
-        (ShouldPanic::Yes, Some(fault)) => fault.panic_message().is_some(),
-        (ShouldPanic::With(expected), Some(fault)) => {
-            fault.panic_message().is_some_and(|message| message.contains(expected))
+        (ShouldPanic::Yes, Some(problem)) => problem.panic_message().is_some(),
+        (ShouldPanic::With(expected), Some(problem)) => {
+            problem.panic_message().is_some_and(|message| message.contains(expected))
         }
         _ => false,
     }

@@ -15,7 +15,7 @@ use super::{json, plain};
 use crate::harness::bundle::{self, Bundle, Core, github, index};
 use crate::harness::declare::BodyError;
 use crate::harness::event::Finished;
-use crate::harness::outcome::{AttemptOutcome, Fault, Peers, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Peers, Problem, Verdict};
 use crate::harness::running;
 use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
@@ -63,7 +63,7 @@ pub(super) fn of_exit(why: &str) {
     for running in running::attempts() {
         let scope = &running.scope;
         let mut outcome = AttemptOutcome {
-            fault: Some(Fault::Returned(BodyError::Other(why.to_owned()))),
+            problem: Some(Problem::Returned(BodyError::Other(why.to_owned()))),
             took: running.since.elapsed(),
             peers: Peers::of(scope),
             output: scope.output(scope.outer(), false),

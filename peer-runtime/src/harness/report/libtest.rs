@@ -13,7 +13,7 @@ use super::render::result::round;
 use super::uncaptured;
 use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
-use crate::harness::outcome::Fault;
+use crate::harness::outcome::Problem;
 use crate::harness::settings;
 use crate::scope::Line;
 use crate::util::sanitize;
@@ -94,8 +94,8 @@ impl Libtest {
             );
         }
         uncaptured::announce(&result);
-        let fault = finished.decisive().and_then(|attempt| attempt.fault.as_ref());
-        let is_panic = fault.is_some_and(|fault| fault.panic_message().is_some());
+        let problem = finished.decisive().and_then(|attempt| attempt.problem.as_ref());
+        let is_panic = problem.is_some_and(|problem| problem.panic_message().is_some());
         let expects_panic = finished.test.is_some_and(|test| test.should_panic != ShouldPanic::No);
         if !fails {
             return;
@@ -104,20 +104,20 @@ impl Libtest {
             self.print(Palette::Plain, &round);
         }
         // Libtest itself reports a missing panic, and a panic with another message.
-        if expects_panic && (is_panic || fault.is_none()) {
+        if expects_panic && (is_panic || problem.is_none()) {
             let page = result.details.bundle.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
         self.print(Palette::Plain, &(result.cause_text() + &result.details.text(Palette::Plain)));
         let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
-        match fault.map(Fault::innermost) {
+        match problem.map(Problem::innermost) {
             // Nextest takes the last panic message, with an `Error:` line only if that is directly before it.
-            Some(panic @ Fault::Panicked(_)) if has_first_cause => {
+            Some(panic @ Problem::Panicked(_)) if has_first_cause => {
                 let (name, location) = (&finished.name, panic.location().unwrap_or_default());
                 self.headline = Some(format!("{}\nthread '{name}' panicked at {location}", result.headline));
             }
             // The standard library has already printed the panic, and nextest finds it there.
-            Some(Fault::Panicked(_)) => {}
+            Some(Problem::Panicked(_)) => {}
             _ => self.headline = Some(result.headline),
         }
     }

@@ -11,7 +11,7 @@ use crate::api::options::Crashes;
 use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
-use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, passes};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Problem, passes};
 use crate::scope::{Scope, Show};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts;
@@ -64,30 +64,30 @@ pub(super) fn run(
     let since = Instant::now();
     let passed = Passed::new(Mutex::new(Some(Vec::new())));
     let job = body_job(test, around, &passed, &scope);
-    let mut fault = worker.run(around.limit, Purpose::OnlyWork, job).err();
-    let failed_at = fault.as_ref().filter(|_| !passes(test, fault.as_ref())).map(|fault| fault.at());
+    let mut problem = worker.run(around.limit, Purpose::OnlyWork, job).err();
+    let failed_at = problem.as_ref().filter(|_| !passes(test, problem.as_ref())).map(|problem| problem.at());
     // The skip is taken now, because hooks after the test may skip, too.
     let lost_skip = scope.panics().take_skip();
     let took = since.elapsed();
     let passed = passed.lock().take().unwrap_or_default();
     if let Some(Level { init: Some(init), .. }) = around.levels.get(passed.len()) {
-        fault = fault.map(|fault| fault.in_init(init.path()));
+        problem = problem.map(|problem| problem.in_init(init.path()));
     }
-    let outcome = AttemptOutcome { fault, took, peers: worker.take_peers(), ..AttemptOutcome::default() };
+    let outcome = AttemptOutcome { problem, took, peers: worker.take_peers(), ..AttemptOutcome::default() };
     let mut teardown = Teardown { test, around, worker, outcome, abandoned: Vec::new() };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
-    let why = if teardown.outcome.fault.is_some() { "the test failed" } else { "the test ended" };
+    let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
     teardown.worker.end_scope(why);
     let mut outcome = teardown.join(timeouts::now());
     judge_crashes(test, &mut outcome, &scope, sink);
     judge_leaks(test, &mut outcome, &scope, sink);
     note_panics(test, &mut outcome, &scope, sink);
-    scope.panics().remove(outcome.fault.as_ref().and_then(Fault::recorded_panic));
-    let passes = passes(test, outcome.fault.as_ref());
-    let has_report = !passes && !outcome.fault.as_ref().is_some_and(Fault::is_skip);
+    scope.panics().remove(outcome.problem.as_ref().and_then(Problem::recorded_panic));
+    let passes = passes(test, outcome.problem.as_ref());
+    let has_report = !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip);
     if has_report {
         outcome.keep_files(&scope);
     }
@@ -99,8 +99,8 @@ pub(super) fn run(
     }
     outcome.comments.splice(0..0, scope.comments());
     // An abandoned test may have been about to skip.
-    let may_have_skipped = outcome.fault.as_ref().is_some_and(Fault::is_abandoned)
-        || matches!(outcome.fault, Some(Fault::End { after_skip: true, .. }));
+    let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned)
+        || matches!(outcome.problem, Some(Problem::End { after_skip: true, .. }));
     outcome.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
     outcome.directory = match scope.clear(!has_report) {
         Ok(Some(directory)) if !has_report => {
@@ -134,7 +134,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                 let value = match init {
                     Some(init) => (init.run)(&Inputs { fixtures: visible(fixtures), ..Inputs::default() })
                         .await
-                        .map_err(Fault::Returned)?,
+                        .map_err(Problem::Returned)?,
                     None => None,
                 };
                 // If the attempt was abandoned, the value is dropped here, on the thread that made it.
@@ -147,7 +147,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
             let nodes = booting.nodes().await?;
             match test.body {
                 Body::Here(body) => {
-                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Fault::Returned)
+                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Problem::Returned)
                 }
                 Body::Everywhere(_) => everywhere::run(test, &nodes).await,
             }
@@ -175,12 +175,12 @@ impl Teardown<'_> {
             let Level { end: Some(end), fixtures, limit, .. } = &around.levels[last] else { continue };
             // First an abandoned body gets time to drop what it owned.
             self.worker.settle();
-            let status = Some(status(self.test, self.outcome.fault.as_ref()));
+            let status = Some(status(self.test, self.outcome.problem.as_ref()));
             let inputs = Inputs { status, fixtures: with(fixtures, &passed[..=last]), ..Inputs::default() };
-            if let Err(fault) = self.run_beside(end.path(), *limit, hook_job(end, inputs))
-                && !fault.is_skip()
+            if let Err(problem) = self.run_beside(end.path(), *limit, hook_job(end, inputs))
+                && !problem.is_skip()
             {
-                self.fail(end.path(), fault);
+                self.fail(end.path(), problem);
             }
         }
     }
@@ -191,23 +191,23 @@ impl Teardown<'_> {
         let last = passed.iter().rposition(Option::is_some).map(|last| &around.levels[last]);
         let Some(Level { init: Some(init), limit, .. }) = last else { return };
         self.worker.settle();
-        if let Err(fault) =
+        if let Err(problem) =
             self.run_beside(init.path(), *limit, drop_job(Fixtures::default().and(passed.into_iter().flatten())))
-            && (!matches!(fault, Fault::NotRun(_)) || self.passes())
+            && (!matches!(problem, Problem::NotRun(_)) || self.passes())
         {
-            self.fail(init.path(), Fault::Drop(Box::new(fault)));
+            self.fail(init.path(), Problem::Drop(Box::new(problem)));
         }
     }
 
     /// Runs a job on a thread of its own, since the test may block its thread.
-    fn run_beside(&mut self, hook: String, limit: Duration, job: Job) -> Result<(), Fault> {
+    fn run_beside(&mut self, hook: String, limit: Duration, job: Job) -> Result<(), Problem> {
         let mut beside = self.worker.beside(&hook);
         let result = beside.run(limit, Purpose::Cleanup, job);
         if result.is_err() && self.passes() {
             // The report of this failure shows the peers as they are now.
             self.outcome.peers = beside.take_peers();
         }
-        if result.as_ref().is_err_and(Fault::is_abandoned) {
+        if result.as_ref().is_err_and(Problem::is_abandoned) {
             self.abandoned.push((hook, beside));
         }
         result.map(drop)
@@ -222,18 +222,18 @@ impl Teardown<'_> {
     }
 
     fn passes(&self) -> bool {
-        passes(self.test, self.outcome.fault.as_ref())
+        passes(self.test, self.outcome.problem.as_ref())
     }
 
-    /// Fails a test that passed or was skipped. A test that has already failed keeps its fault, and its report adds
+    /// Fails a test that passed or was skipped. A test that has already failed keeps its problem, and its report adds
     /// this one.
-    fn fail(&mut self, hook: String, fault: Fault) {
-        let after_skip = self.outcome.fault.as_ref().is_some_and(Fault::is_skip);
+    fn fail(&mut self, hook: String, problem: Problem) {
+        let after_skip = self.outcome.problem.as_ref().is_some_and(Problem::is_skip);
         if after_skip || self.passes() {
-            self.outcome.fault = Some(Fault::End { hook, after_skip, fault: Box::new(fault) });
+            self.outcome.problem = Some(Problem::End { hook, after_skip, problem: Box::new(problem) });
         } else {
-            self.worker.scope().panics().remove(fault.recorded_panic());
-            self.outcome.later.push((hook, fault));
+            self.worker.scope().panics().remove(problem.recorded_panic());
+            self.outcome.later.push((hook, problem));
         }
     }
 
@@ -242,7 +242,7 @@ impl Teardown<'_> {
         let Self { mut worker, mut outcome, abandoned, .. } = self;
         outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
         // A crash just before the end of the scope counts, too.
-        outcome.fault = outcome.fault.or_else(|| worker.take_crash().map(Fault::Crashed));
+        outcome.problem = outcome.problem.or_else(|| worker.take_crash().map(Problem::Crashed));
         for (hook, mut worker) in abandoned {
             outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
         }
@@ -257,12 +257,12 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink:
         let exits = scope.outer().iter().flat_map(|group| group.incidents().unknown_exits());
         exits.filter(|exit| exit.at >= scope.since() && exit.policy.is_none()).for_each(|exit| exit.learn());
     }
-    if !passes(test, outcome.fault.as_ref()) {
+    if !passes(test, outcome.problem.as_ref()) {
         return;
     }
     let exits = scope.incidents().unnoticed_crashes(Crashes::Fail, test.crashes);
     if !exits.is_empty() {
-        outcome.fault = Some(Fault::UnnoticedCrash(exits));
+        outcome.problem = Some(Problem::UnnoticedCrash(exits));
     }
     for exit in scope.and_outer().flat_map(|owner| {
         let default = if owner.id() == scope.id() { test.crashes } else { Crashes::Fail };
@@ -279,12 +279,12 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink:
 /// the test failed: then its output contains the leaks.
 fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let leaks = scope.leaks();
-    let passes = passes(test, outcome.fault.as_ref());
-    if leaks.is_empty() || !passes && !outcome.fault.as_ref().is_some_and(Fault::is_skip) {
+    let passes = passes(test, outcome.problem.as_ref());
+    if leaks.is_empty() || !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip) {
         return;
     }
     if passes && test.leaks == Leaks::Fail {
-        outcome.fault = Some(Fault::Leaked(leaks));
+        outcome.problem = Some(Problem::Leaked(leaks));
         return;
     }
     for leak in leaks {
@@ -299,7 +299,7 @@ const PANICS: usize = 5;
 
 /// Adds notes for panics in nodes that ran on, if the test passes and no caller received the panic.
 fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
-    if test.crashes != Crashes::Ignore && outcome.fault.is_none() {
+    if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
         let own = &outcome.peers.own;
         let mut panics = scope.unknown_panics();
         panics.retain(|panic| !own.iter().any(|peer| peer.ended_by_itself(&panic.node, panic.at)));
@@ -311,13 +311,13 @@ fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
 }
 
 /// The status of a test that the hooks after it receive.
-fn status(test: &Test, fault: Option<&Fault>) -> TestStatus {
-    match fault {
-        fault if passes(test, fault) => TestStatus::Passed,
-        Some(Fault::TimedOut(limit)) => TestStatus::TimedOut(*limit),
-        Some(fault) if fault.is_skip() => TestStatus::Skipped(fault.to_string()),
-        Some(Fault::Init { hook, fault }) => TestStatus::Skipped(format!("`{hook}` failed: {fault}")),
-        Some(fault) => TestStatus::Failed { reason: fault.to_string(), place: fault.location() },
+fn status(test: &Test, problem: Option<&Problem>) -> TestStatus {
+    match problem {
+        problem if passes(test, problem) => TestStatus::Passed,
+        Some(Problem::TimedOut(limit)) => TestStatus::TimedOut(*limit),
+        Some(problem) if problem.is_skip() => TestStatus::Skipped(problem.to_string()),
+        Some(Problem::Init { hook, problem }) => TestStatus::Skipped(format!("`{hook}` failed: {problem}")),
+        Some(problem) => TestStatus::Failed { reason: problem.to_string(), place: problem.location() },
         None => TestStatus::Failed {
             reason: "it did not panic as expected".to_owned(),
             place: Some(test.place.to_string()),

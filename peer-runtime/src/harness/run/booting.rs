@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 use crate::api::options::StartOptions;
 use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Each, Member, Test};
-use crate::harness::outcome::Fault;
+use crate::harness::outcome::Problem;
 use crate::origin::{AfterRestart, Handle, Peer};
 use crate::scope::{Nodes, Scope, ct_peer};
 
@@ -20,7 +20,7 @@ pub(super) struct Booting {
     test: &'static Test,
     scope: Scope,
     /// `None` if start options are closures. They may block or panic, so they run on the thread of the test.
-    boots: Option<Result<Vec<Boot>, Fault>>,
+    boots: Option<Result<Vec<Boot>, Problem>>,
 }
 
 impl Booting {
@@ -30,7 +30,7 @@ impl Booting {
     }
 
     /// Waits until all nodes have booted, and runs `each` for them.
-    pub(super) async fn nodes(self) -> Result<Nodes, Fault> {
+    pub(super) async fn nodes(self) -> Result<Nodes, Problem> {
         let mut boots = self.boots.unwrap_or_else(|| start_all(self.test, &self.scope))?;
         let mut nodes = Vec::new();
         let mut left = &mut boots[..];
@@ -40,12 +40,12 @@ impl Booting {
                 later.iter_mut().for_each(|boot| advance(boot, cx));
                 boot.as_mut().poll(cx)
             });
-            nodes.push(booted.await.map_err(Fault::Boot)?);
+            nodes.push(booted.await.map_err(Problem::Boot)?);
             left = later;
         }
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
-                each(node.clone(), rank).await.map_err(Fault::Returned)?;
+                each(node.clone(), rank).await.map_err(Problem::Returned)?;
                 node.after_restart(again(each, node.weak(), rank));
             }
         }
@@ -53,14 +53,14 @@ impl Booting {
     }
 }
 
-fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Fault> {
+fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
     let _entered = scope.enter();
     let common = (test.options)(StartOptions::new().connection(test.connection).own_dir(test.own_dirs));
     let start = |member: &Member| {
         let mut options = common.clone();
         options.ports = member.ports().clone();
         if let Some(configure) = test.member_options {
-            options = configure(options, member).map_err(|failure| Fault::Returned(BodyError::of(failure)))?;
+            options = configure(options, member).map_err(|failure| Problem::Returned(BodyError::of(failure)))?;
         }
         if !test.versions.is_empty() {
             options = options.release(test.versions[member.rank() % test.versions.len()]);
@@ -70,7 +70,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Fault> {
         advance(&mut boot, &mut Context::from_waker(Waker::noop()));
         Ok(boot)
     };
-    Member::plan(test.nodes, test.ports).map_err(Fault::Boot)?.iter().map(start).collect()
+    Member::plan(test.nodes, test.ports).map_err(Problem::Boot)?.iter().map(start).collect()
 }
 
 /// Polls a boot, and keeps its result for the next poll.
@@ -86,7 +86,7 @@ fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
         let prepared = node.upgrade().map(|node| each(node.into(), rank));
         Box::pin(async move {
             match prepared {
-                Some(prepared) => prepared.await.map_err(|error| Fault::Returned(error).to_string()),
+                Some(prepared) => prepared.await.map_err(|error| Problem::Returned(error).to_string()),
                 None => Ok(()),
             }
         })

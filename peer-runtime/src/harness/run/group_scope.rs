@@ -9,7 +9,7 @@ use super::worker::{Job, Purpose, Worker};
 use crate::api::options::Crashes;
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::{AttemptOutcome, Blocked, Fault, Peers};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Peers, Problem};
 use crate::scope::{self, Scope, Show};
 use crate::util::timeouts;
 
@@ -50,7 +50,7 @@ impl GroupScope {
         let is_end = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
         let purpose = if is_end { Purpose::Cleanup } else { Purpose::Work };
         let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
-        result.map(|value| fixtures.and(value)).map_err(|fault| self.failed(fault, since.elapsed()))
+        result.map(|value| fixtures.and(value)).map_err(|problem| self.failed(problem, since.elapsed()))
     }
 
     /// Drops the fixtures on the thread of the hooks. Leaks them if a hook still blocks that thread.
@@ -61,7 +61,7 @@ impl GroupScope {
         }
         let since = Instant::now();
         let result = self.worker.run(limit, Purpose::Cleanup, drop_job(fixtures));
-        result.map(drop).map_err(|fault| self.failed(Fault::Drop(Box::new(fault)), since.elapsed()))
+        result.map(drop).map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
     }
 
     /// Returns a failure if a linked peer went down while no init was running.
@@ -69,7 +69,7 @@ impl GroupScope {
         let report = self.worker.take_crash()?;
         // Each crash is reported only once.
         self.scope().incidents().unknown_exits().iter().for_each(|exit| exit.learn());
-        Some(self.failed(Fault::Crashed(report), Duration::ZERO))
+        Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
 
     /// Returns a failure if linked peers crashed and no test noticed.
@@ -79,22 +79,22 @@ impl GroupScope {
         let exits = Some(self.scope().incidents().unnoticed_crashes(Crashes::Fail, Crashes::Fail))
             .filter(|exits| !exits.is_empty())?;
         let peers = Peers::of(self.scope());
-        Some(Box::new(AttemptOutcome { peers, ..*self.failed(Fault::UnnoticedCrash(exits), Duration::ZERO) }))
+        Some(Box::new(AttemptOutcome { peers, ..*self.failed(Problem::UnnoticedCrash(exits), Duration::ZERO) }))
     }
 
-    fn failed(&mut self, fault: Fault, took: Duration) -> Box<AttemptOutcome> {
+    fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
         let scope = self.scope().clone();
-        scope.panics().remove(fault.recorded_panic());
-        let directory = if fault.is_skip() { None } else { scope.directory() };
+        scope.panics().remove(problem.recorded_panic());
+        let directory = if problem.is_skip() { None } else { scope.directory() };
         self.has_reported_directory |= directory.is_some();
-        let (peers, failed_at) = (self.worker.take_peers(), fault.at());
+        let (peers, failed_at) = (self.worker.take_peers(), problem.at());
         let mut outcome = Box::new(AttemptOutcome {
             took,
             output: scope.output(scope.outer(), false),
             comments: scope.comments(),
             directory,
             peers,
-            fault: Some(fault),
+            problem: Some(problem),
             ..AttemptOutcome::default()
         });
         outcome.keep_files(&scope);
@@ -131,7 +131,7 @@ impl GroupScope {
 
 /// A job that runs a hook.
 pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
-    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Fault::Returned) }))
+    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Problem::Returned) }))
 }
 
 /// A job that drops fixtures. That may need a runtime, and may panic.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::harness::declare::Test;
 use crate::harness::event::{Event, EventSink, Finished, Running, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Fault, SkippedBy, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Problem, SkippedBy, Verdict};
 use crate::harness::running;
 use crate::scope::Scope;
 use crate::util::mutex::Mutex;
@@ -53,7 +53,7 @@ impl<'a> Results<'a> {
 
     /// Reports a hook that did not pass. Returns the verdict for everything below it, which cannot run.
     pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> Verdict {
-        let verdict = failed.fault.as_ref().map_or(Verdict::Failed, Verdict::of);
+        let verdict = failed.problem.as_ref().map_or(Verdict::Failed, Verdict::of);
         let because = match &verdict {
             Verdict::Ignored(_) => verdict.clone(),
             _ => Verdict::Skipped(SkippedBy::Init(path.to_owned())),
@@ -65,11 +65,11 @@ impl<'a> Results<'a> {
     /// Reports a failed init before the test as a result of its own, with everything that the attempt recorded. If the
     /// test `failed` on an earlier attempt, that failure decides, and this attempt counts as skipped.
     pub(super) fn report_init(&self, outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
-        match outcome.fault {
-            Some(Fault::Init { hook, fault }) if !fault.is_skip() => {
-                let (took, skipped) = (outcome.took, failed.then(|| Fault::Skipped(format!("`{hook}` failed"))));
-                self.hook_failed(&hook, AttemptOutcome { fault: Some(*fault), ..outcome });
-                AttemptOutcome { took, fault: skipped, ..AttemptOutcome::default() }
+        match outcome.problem {
+            Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
+                let (took, skipped) = (outcome.took, failed.then(|| Problem::Skipped(format!("`{hook}` failed"))));
+                self.hook_failed(&hook, AttemptOutcome { problem: Some(*problem), ..outcome });
+                AttemptOutcome { took, problem: skipped, ..AttemptOutcome::default() }
             }
             _ => outcome,
         }

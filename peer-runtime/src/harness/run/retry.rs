@@ -1,7 +1,7 @@
 //! Retries: decides when a failed test runs again, and the verdict on all its attempts.
 
 use crate::harness::declare::Test;
-use crate::harness::outcome::{AttemptOutcome, Fault, Verdict, passes};
+use crate::harness::outcome::{AttemptOutcome, Problem, Verdict, passes};
 
 /// How many lines of output an attempt keeps if another one follows.
 const LINES: usize = 100;
@@ -25,9 +25,9 @@ pub(super) fn run(
     let mut attempts: Vec<AttemptOutcome> = Vec::new();
     for number in 1.. {
         let last = attempt(number);
-        if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.fault.as_ref()) {
+        if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.problem.as_ref()) {
             attempts.push(AttemptOutcome {
-                fault: last.fault.clone(),
+                problem: last.problem.clone(),
                 first_cause: last.first_cause.clone(),
                 output: last.output[last.output.len().saturating_sub(LINES)..].to_vec(),
                 directory: last.directory.clone(),
@@ -37,8 +37,9 @@ pub(super) fn run(
             retried(last);
             continue;
         }
-        let failed_before = attempts.last().map(|attempt| attempt.fault.as_ref().map_or(Verdict::Failed, Verdict::of));
-        let verdict = match (Verdict::of_attempt(test, last.fault.as_ref()), failed_before) {
+        let failed_before =
+            attempts.last().map(|attempt| attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of));
+        let verdict = match (Verdict::of_attempt(test, last.problem.as_ref()), failed_before) {
             (Verdict::Passed, Some(_)) => Verdict::Flaky { attempt: number },
             // Neither a skip nor a failed init hides an earlier failure.
             (verdict, Some(failed)) if verdict.is_skip() => failed,
@@ -50,11 +51,11 @@ pub(super) fn run(
 }
 
 /// Whether a retry may pass. A failed init runs again only if the machine caused the failure.
-fn may_pass_on_retry(test: &Test, fault: Option<&Fault>) -> bool {
-    match fault {
-        fault if passes(test, fault) => false,
-        Some(fault @ Fault::Init { .. }) => fault.is_infrastructure(),
-        Some(fault) => Verdict::of(fault).fails(),
+fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
+    match problem {
+        problem if passes(test, problem) => false,
+        Some(problem @ Problem::Init { .. }) => problem.is_infrastructure(),
+        Some(problem) => Verdict::of(problem).fails(),
         None => true,
     }
 }
@@ -64,21 +65,21 @@ mod tests {
     use super::*;
     use crate::harness::declare::BodyError;
 
-    fn verdict(faults: [Option<Fault>; 2]) -> Verdict {
+    fn verdict(faults: [Option<Problem>; 2]) -> Verdict {
         let test = Test { retries: 1, ..Test::PASSES };
         let mut faults = faults.into_iter();
-        let attempt = |_| AttemptOutcome { fault: faults.next().flatten(), ..AttemptOutcome::default() };
+        let attempt = |_| AttemptOutcome { problem: faults.next().flatten(), ..AttemptOutcome::default() };
         run(&test, || false, drop, attempt).verdict
     }
 
     #[test]
     fn a_skip_does_not_hide_a_failure() {
-        let failed = || Fault::Returned(BodyError::Other("no quorum".to_owned()));
-        let init = |fault| Fault::Init { hook: "init_per_testcase".to_owned(), fault: Box::new(fault) };
-        let skip = || Some(Fault::Skipped("not here".to_owned()));
+        let failed = || Problem::Returned(BodyError::Other("no quorum".to_owned()));
+        let init = |problem| Problem::Init { hook: "init_per_testcase".to_owned(), problem: Box::new(problem) };
+        let skip = || Some(Problem::Skipped("not here".to_owned()));
         assert_eq!(verdict([Some(failed()), None]), Verdict::Flaky { attempt: 2 });
         assert_eq!(verdict([Some(failed()), skip()]), Verdict::Failed);
-        assert_eq!(verdict([Some(init(Fault::NotRun("no thread".to_owned()))), skip()]), Verdict::Infrastructure);
+        assert_eq!(verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]), Verdict::Infrastructure);
         let not_run = Some(init(failed()));
         assert_eq!(verdict([Some(failed()), not_run]), Verdict::Failed);
         assert_eq!(verdict([skip(), None]), Verdict::Ignored("not here".to_owned()));

@@ -15,7 +15,7 @@ use super::retry::{self, Tried};
 use super::tally::Tally;
 use crate::harness::declare::{Fixtures, Hook, Test};
 use crate::harness::event::{Event, EventSink, Finished, Note, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Fault, SkippedBy, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Problem, SkippedBy, Verdict};
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};
@@ -173,8 +173,8 @@ impl Scheduler<'_> {
             match self.hook(init, &mut scope, &context) {
                 Ok(fixtures) => context.surroundings.fixtures = fixtures,
                 Err(mut failed) => {
-                    let was_skipped = failed.fault.as_ref().is_some_and(Fault::is_skip);
-                    let was_interrupted = matches!(failed.fault, Some(Fault::Interrupted));
+                    let was_skipped = failed.problem.as_ref().is_some_and(Problem::is_skip);
+                    let was_interrupted = matches!(failed.problem, Some(Problem::Interrupted));
                     // The scope ends first, so that the report of the hook names a thread that is still blocked.
                     scope.end(was_skipped, Some(&mut failed), (self.sink, owner));
                     let why = self.results.hook_failed(owner, *failed);
@@ -207,7 +207,7 @@ impl Scheduler<'_> {
         // This goes first, because a blocked thread is reported with the last failure.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
         tally.failed +=
-            failures.iter().filter(|(_, failed)| !failed.fault.as_ref().is_some_and(Fault::is_skip)).count();
+            failures.iter().filter(|(_, failed)| !failed.problem.as_ref().is_some_and(Problem::is_skip)).count();
         tally.stop = scope.has_crashed().load(Ordering::Relaxed);
         let last = failures.last_mut().map(|(_, failed)| &mut **failed);
         scope.end(tally.failed == 0, last, (self.sink, owner));
@@ -353,7 +353,7 @@ impl Scheduler<'_> {
                 (rounds, _) => (round, rounds),
             };
             let retried = |outcome: AttemptOutcome| {
-                let verdict = outcome.fault.as_ref().map_or(Verdict::Failed, Verdict::of);
+                let verdict = outcome.problem.as_ref().map_or(Verdict::Failed, Verdict::of);
                 let finished = Finished::new(&name, Some(test), verdict, vec![outcome]);
                 self.sink.send(Event::Retried(Box::new(Finished { round, rounds, ..finished })));
             };
@@ -361,7 +361,7 @@ impl Scheduler<'_> {
                 let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
                 attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
             });
-            let init_failed = matches!(last.fault, Some(Fault::Init { .. }));
+            let init_failed = matches!(last.problem, Some(Problem::Init { .. }));
             attempts.push(self.results.report_init(last, verdict.fails()));
             let mut tally = Tally::default();
             tally.count(&verdict);

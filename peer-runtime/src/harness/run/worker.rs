@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use super::cancel::{Cancel, Subscription};
 use crate::diag::panic::{self, Skip};
 use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value};
-use crate::harness::outcome::{Fault, PanicFault, Peers};
+use crate::harness::outcome::{PanicProblem, Peers, Problem};
 use crate::scope::{self, Scope, Show};
 use crate::stacks::OwnThread;
 use crate::stacks::awaits;
@@ -35,7 +35,7 @@ const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
 /// The result of a job.
-pub(super) type JobResult = Result<Option<Value>, Fault>;
+pub(super) type JobResult = Result<Option<Value>, Problem>;
 /// A job. It makes its future on the thread that runs it.
 pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = JobResult>>> + Send>;
 
@@ -179,10 +179,10 @@ impl Worker {
     pub(super) fn run(&mut self, limit: Duration, purpose: Purpose, job: Job) -> JobResult {
         if purpose != Purpose::Cleanup {
             if let Some(report) = self.take_crash() {
-                return Err(Fault::Crashed(report));
+                return Err(Problem::Crashed(report));
             }
             if self.cancel.is_interrupted() {
-                return Err(Fault::Interrupted);
+                return Err(Problem::Interrupted);
             }
         }
         self.stop = Arc::new(Notify::new());
@@ -200,10 +200,10 @@ impl Worker {
         };
         (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
         // The peers of an abandoned job are taken before the job drops its calls.
-        let (result, peers) = ended.unwrap_or_else(|fault| {
-            let place = if cfg!(feature = "stacks") && fault.is_timeout() { self.place() } else { None };
-            let peers = Peers::after(&self.scope, Some(&fault));
-            (Err(fault), Peers { place, ..peers })
+        let (result, peers) = ended.unwrap_or_else(|problem| {
+            let place = if cfg!(feature = "stacks") && problem.is_timeout() { self.place() } else { None };
+            let peers = Peers::after(&self.scope, Some(&problem));
+            (Err(problem), Peers { place, ..peers })
         });
         self.peers = peers;
         if result.is_err() {
@@ -211,9 +211,9 @@ impl Worker {
         }
         match result {
             // A skip in cleanup leaves out no test.
-            Err(Fault::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
+            Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
                 self.scope.panics().take_skip();
-                Err(Fault::Returned(BodyError::Other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
+                Err(Problem::Returned(BodyError::Other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
             }
             result => result,
         }
@@ -236,27 +236,27 @@ impl Worker {
     }
 
     /// Waits for the newest job. The error says why the job is abandoned.
-    fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Fault> {
+    fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
         let mut deadline = Deadline::of_user(limit);
-        let mut expired = Fault::TimedOut(limit);
+        let mut expired = Problem::TimedOut(limit);
         let mut is_ending = false;
         loop {
             if is_ending {
                 // The look has time limits of its own, and nothing that happens now is the fault of the job.
                 deadline = Deadline::at(None);
             } else if let Some(grace) = self.cancel.cleanup_limit().filter(|grace| *grace < deadline.left())
-                && matches!(expired, Fault::TimedOut(_))
+                && matches!(expired, Problem::TimedOut(_))
             {
-                (deadline, expired) = (Deadline::after(grace), Fault::GraceExpired(grace));
+                (deadline, expired) = (Deadline::after(grace), Problem::GraceExpired(grace));
             }
             match self.next_event(deadline) {
                 Ok(WorkerEvent::Ending(number)) => is_ending |= number == self.number,
                 Ok(WorkerEvent::Crashed(report)) if purpose != Purpose::Cleanup && !is_ending => {
-                    return Err(Fault::Crashed(report));
+                    return Err(Problem::Crashed(report));
                 }
                 Ok(WorkerEvent::Done(number, result, peers)) if number == self.number => return Ok((result, *peers)),
                 Ok(WorkerEvent::Interrupted) if purpose != Purpose::Cleanup && !is_ending => {
-                    return Err(Fault::Interrupted);
+                    return Err(Problem::Interrupted);
                 }
                 Ok(WorkerEvent::Released) => {
                     self.note(WorkerEvent::Released);
@@ -279,8 +279,8 @@ impl Worker {
         }
     }
 
-    fn thread_ended(&self) -> Fault {
-        Fault::NotRun(self.missing.clone().unwrap_or_else(|| "its thread has finished".to_owned()))
+    fn thread_ended(&self) -> Problem {
+        Problem::NotRun(self.missing.clone().unwrap_or_else(|| "its thread has finished".to_owned()))
     }
 
     fn note(&mut self, event: WorkerEvent) {
@@ -374,16 +374,17 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                     })
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
-                if let Err(Fault::Returned(BodyError::Error(_) | BodyError::Other(_))) = &result {
+                if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(_))) = &result {
                     // This error did not pass through a `?` of `peer::Result`, which would have settled the scope.
                     scope::settle(scope);
                 }
-                let fault = result.as_ref().err().filter(|fault| !(should_panic && fault.panic_message().is_some()));
+                let problem =
+                    result.as_ref().err().filter(|problem| !(should_panic && problem.panic_message().is_some()));
                 // Fails, here and below, if the worker has gone.
-                if fault.is_some() {
+                if problem.is_some() {
                     let _ = events.send(WorkerEvent::Ending(number));
                 }
-                let peers = Box::new(Peers::after(scope, fault));
+                let peers = Box::new(Peers::after(scope, problem));
                 let _ = events.send(WorkerEvent::Done(number, result, peers));
                 // Without a job, a current-thread runtime runs nothing, so it can be dropped while the scope ends.
                 // After a stopped job it is dropped only when the scope has ended.
@@ -397,7 +398,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
             if let Ok(Task { number, job, .. }) = queue.recv() {
                 // It may own fixtures that hold what the next attempt needs, such as the missing descriptors.
                 drop(job);
-                let _ = events.send(WorkerEvent::Done(number, Err(Fault::NotRun(error.to_string())), Box::default()));
+                let _ = events.send(WorkerEvent::Done(number, Err(Problem::NotRun(error.to_string())), Box::default()));
             }
         }
     }
@@ -412,10 +413,10 @@ impl Drop for Release<'_> {
     }
 }
 
-/// Converts a caught panic into a fault. Must run on the thread that panicked.
-pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Fault {
+/// Converts a caught panic into a problem. Must run on the thread that panicked.
+pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
     let payload = match payload.downcast::<Skip>() {
-        Ok(skip) => return Fault::Skipped(skip.0),
+        Ok(skip) => return Problem::Skipped(skip.0),
         Err(payload) => payload,
     };
     let message = panic::message(&*payload);
@@ -425,7 +426,7 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Fault {
     }
     let recorded = scope::scope().and_then(|scope| scope.panics().find(&message)).map(Box::new);
     let (at, location) = panic::when_and_where(&message).unzip();
-    Fault::Panicked(PanicFault { message, at, location, recorded })
+    Problem::Panicked(PanicProblem { message, at, location, recorded })
 }
 
 #[cfg(test)]
@@ -456,7 +457,7 @@ mod tests {
                 Ok(None)
             })
         });
-        assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Fault::NotRun(_))));
+        assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Problem::NotRun(_))));
         worker.end_scope("the test ended");
     }
 }

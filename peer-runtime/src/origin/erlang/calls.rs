@@ -21,10 +21,10 @@ pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: Str
     let _ = shared.erlang.node.set(node);
     match applications(shared).await {
         Some(Ok(())) => {}
-        Some(Err(fault)) => {
-            shared.note(&fault);
+        Some(Err(problem)) => {
+            shared.note(&problem);
             // Set once: nothing is started after it.
-            let _ = shared.erlang.fault.set(fault);
+            let _ = shared.erlang.problem.set(problem);
             return false;
         }
         None => {
@@ -68,7 +68,7 @@ async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
     for app in &erlang.apps {
         // Permanent: if one ends, so does the node, as in a release.
         let args = (Atom::new(app.clone()), Atom::constant("permanent"));
-        let fault = match call(shared, "application", "ensure_all_started", &args, deadline).await? {
+        let problem = match call(shared, "application", "ensure_all_started", &args, deadline).await? {
             Ok(result) => match result.get::<Result<Term, Term>>() {
                 Ok(Ok(_)) => continue,
                 Ok(Err(reason)) => reason.to_string(),
@@ -76,13 +76,13 @@ async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
             },
             Err(exception) => exception.to_string(),
         };
-        let help = match &fault {
-            fault if !fault.contains("no such file") => "",
-            fault if !fault.contains("elixir.app") => "; add its directory with `.pa(..)`",
+        let help = match &problem {
+            problem if !problem.contains("no such file") => "",
+            problem if !problem.contains("elixir.app") => "; add its directory with `.pa(..)`",
             _ if erlang.is_elixir => "; install Elixir, or add its directories with `.pa(..)`",
             _ => "; add `.elixir()`",
         };
-        return Some(Err(format!("the application `{app}` did not start: {fault}{help}")));
+        return Some(Err(format!("the application `{app}` did not start: {problem}{help}")));
     }
     Some(Ok(()))
 }
@@ -98,7 +98,9 @@ pub(super) async fn call<A: serde::Serialize>(
     let mut payload = Vec::new();
     term::append_arguments(args, &mut payload).ok()?;
     match call_encoded(shared, module, name, &payload, deadline).await {
-        CallAnswer::Reply(result) => Some(Term::decode(&result).map_err(|fault| Box::new(invalid(&fault.to_string())))),
+        CallAnswer::Reply(result) => {
+            Some(Term::decode(&result).map_err(|problem| Box::new(invalid(&problem.to_string()))))
+        }
         CallAnswer::Raised(exception) => Some(Err(exception)),
         _ => None,
     }
@@ -124,8 +126,8 @@ pub(super) async fn call_encoded(
 }
 
 /// The exception for a term that cannot be read.
-fn invalid(fault: &str) -> Exception {
-    Exception { class: Class::Error, reason: Term::Binary(fault.into()), stack: Term::List(Vec::new()), text: None }
+fn invalid(problem: &str) -> Exception {
+    Exception { class: Class::Error, reason: Term::Binary(problem.into()), stack: Term::List(Vec::new()), text: None }
 }
 
 /// Answers a call whose function raised an exception, with the text that the node itself shows for it.
@@ -143,7 +145,7 @@ pub(in crate::origin) fn raised(shared: &Arc<PeerShared>, seq: u64, class: &str,
             (items.pop().unwrap_or_else(|| Term::List(Vec::new())), stack)
         }
         Ok(reason) => (reason, Term::List(Vec::new())),
-        Err(fault) => (Term::Binary(fault.to_string().into_bytes()), Term::List(Vec::new())),
+        Err(problem) => (Term::Binary(problem.to_string().into_bytes()), Term::List(Vec::new())),
     };
     let mut exception = Box::new(Exception { class, reason, stack, text: None });
     if shared.calls.is_question(seq) {

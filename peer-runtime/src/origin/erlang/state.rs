@@ -22,7 +22,7 @@ pub(in crate::origin) struct ErlangNode {
     /// The applications that the boot of its release starts.
     pub(super) booted: Vec<Atom>,
     /// Why the node could not start.
-    pub(in crate::origin) fault: OnceLock<String>,
+    pub(in crate::origin) problem: OnceLock<String>,
     /// The process of this one that controls it over distribution, until it is attached.
     pub(super) control: Mutex<Option<(Member, Process)>>,
     /// Where it writes its crash dump.

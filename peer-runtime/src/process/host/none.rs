@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::api::ip::HostAddress;
 use crate::api::options::StartOptions;
-use crate::diag::error::{HostFailure, HostFault};
+use crate::diag::error::{HostFailure, HostProblem};
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::{CopiedFile, FetchedFile};
 
@@ -74,7 +74,7 @@ pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Opti
     let Some(host) = &options.on else { return Ok(None) };
     let what = "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml";
     let (host, launcher) = (format!("`{host}`"), host.program().to_string_lossy().into_owned());
-    Err(HostFailure { host, launcher, fault: HostFault::Other(what.to_owned()), said: String::new() })
+    Err(HostFailure { host, launcher, problem: HostProblem::Other(what.to_owned()), said: String::new() })
 }
 
 pub(crate) async fn spawn_beside(_: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {

@@ -32,7 +32,7 @@ const DEFAULTS: [[&str; 2]; 7] = [
 /// The process to spawn. The origin completes it before each start.
 pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
     let command = verify(erlang, options).and_then(|()| command(erlang, options));
-    let command = command.map_err(|fault| Error::option("erlang", erlang, fault))?;
+    let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
     let program = program_of(&command, options);
     let mut args = command.args;
     if !options.args.is_empty() {
@@ -93,7 +93,7 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
         ),
         (!is_here && erlang.release.is_some(), "`.release(..)` works only on this machine: add `-boot` to `exec`"),
     ];
-    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, fault)| Err(fault.to_owned()))
+    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
 }
 
 /// The program, and its arguments before those of the option `args`. Of two emulator flags, the later one counts.
@@ -133,8 +133,8 @@ pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<
     let Some(directory) = &erlang.release else { return Ok(None) };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {
-        let fault = "the release has `reboot_system_after_config`, and only standard I/O survives that reboot";
-        return Err(format!("{fault}: remove `connection`"));
+        let problem = "the release has `reboot_system_after_config`, and only standard I/O survives that reboot";
+        return Err(format!("{problem}: remove `connection`"));
     }
     Ok(Some(release))
 }

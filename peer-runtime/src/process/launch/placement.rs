@@ -43,8 +43,8 @@ fn spread(hosts: Vec<Host>) -> Vec<Host> {
 }
 
 /// Why the variable is invalid, if it is.
-pub(crate) fn fault() -> Option<&'static str> {
-    HOSTS.as_ref().err().map(|fault| &**fault)
+pub(crate) fn problem() -> Option<&'static str> {
+    HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
 /// How many machines share the nodes: each host behind `ssh`, and one for all other hosts together.
@@ -68,7 +68,8 @@ pub(crate) fn is_placed(host: &Host) -> bool {
 /// Sets the host of a peer. Programs, and nodes that need this machine, stay here.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
-    let hosts = HOSTS.as_ref().map_err(|fault| Error::bad_option(format!("invalid variable {PLACEMENT}: {fault}")))?;
+    let hosts =
+        HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
     let stays = options.exec.is_some() || options.program.is_some() || options.detached == Some(false);
     #[cfg(feature = "erlang")]
@@ -87,7 +88,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     #[cfg(feature = "hosts")]
     if let Some(host) = &options.on {
         Host::timeout_of_variable().map_err(Error::bad_option)?;
-        super::host::check(host).map_err(|fault| Error::option("on", host, fault))?;
+        super::host::check(host).map_err(|problem| Error::option("on", host, problem))?;
     }
     Ok(())
 }

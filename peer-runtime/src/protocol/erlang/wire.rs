@@ -7,7 +7,7 @@ use crate::api::codec::Encoding;
 use crate::api::mailbox::Target;
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin, ToPeer};
-use crate::term::reader::{Fault, Reader, Token};
+use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{self, Atom, Term, tag, writer};
 
 mod stream;
@@ -103,7 +103,7 @@ fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Reads the recipient of a message: a name, a pid, or the address of a mailbox, which a call has taken to Erlang.
-fn read_target(to: &[u8]) -> Result<Target, Fault> {
+fn read_target(to: &[u8]) -> Result<Target, Problem> {
     #[derive(serde::Deserialize)]
     struct Address {
         home: u128,
@@ -113,7 +113,7 @@ fn read_target(to: &[u8]) -> Result<Target, Fault> {
     Ok(match Reader::new(to).next()? {
         Token::Atom(name) => Target::Name(name.into_owned()),
         Token::Map(_) => {
-            let Address { home, table, name } = term::decode(to).map_err(|_| Fault::Other("an address"))?;
+            let Address { home, table, name } = term::decode(to).map_err(|_| Problem::Other("an address"))?;
             Target::Address { home, table, name }
         }
         _ => Target::of(Term::decode(to)?),
@@ -121,7 +121,7 @@ fn read_target(to: &[u8]) -> Result<Target, Fault> {
 }
 
 /// Translates a term from an origin into a message to its peer.
-pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(term)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
     match (&*name, items) {
@@ -141,7 +141,7 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> 
             message::header(&ToPeer::Message { to, type_name: TERM, encoding: Encoding::Term }, out);
         }
         ("io_reply", 4) => message::header(&ToPeer::IoReply, out),
-        _ => return Err(Fault::Other("a message of OTP's `peer` to a peer")),
+        _ => return Err(Problem::Other("a message of OTP's `peer` to a peer")),
     }
     out.extend_from_slice(reader.rest());
     Ok(())
@@ -189,7 +189,7 @@ fn reply(seq: u64, class: &str, out: &mut Vec<u8>) {
 }
 
 /// Translates a term from a peer into a message to its origin.
-pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(term)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
     match (&*name, items) {
@@ -206,14 +206,14 @@ pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault
             message::header(&ToOrigin::Message { to, type_name: TERM, encoding: Encoding::Term }, out);
         }
         ("io_request", 4) => message::header(&ToOrigin::IoRequest, out),
-        _ => return Err(Fault::Other("a message of OTP's `peer` to an origin")),
+        _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
     }
     out.extend_from_slice(reader.rest());
     Ok(())
 }
 
 /// Replaces a term from a peer that exceeds the limit, so that only its own operation fails.
-pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Fault> {
+pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(head)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
     let text = &format!("the {name} has {length} bytes, and the limit is {limit}: raise `frame_limit`");
@@ -229,7 +229,7 @@ pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<
             begin(out, 2, "put_chars");
             writer::binary(out, format!("[peer] dropped: {text}\n").as_bytes());
         }
-        _ => return Err(Fault::Other("a message of OTP's `peer` to an origin")),
+        _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
     }
     Ok(())
 }
@@ -238,7 +238,7 @@ pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<
 const TERM: &str = "term of Erlang";
 
 /// The term without its version. Each of its parts is checked where it is read.
-fn begun(term: &[u8]) -> Result<Reader<'_>, Fault> {
-    let term = term.strip_prefix(&[tag::VERSION]).ok_or(Fault::Other("of a known version"))?;
+fn begun(term: &[u8]) -> Result<Reader<'_>, Problem> {
+    let term = term.strip_prefix(&[tag::VERSION]).ok_or(Problem::Other("of a known version"))?;
     Ok(Reader::new(term))
 }

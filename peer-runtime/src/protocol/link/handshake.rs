@@ -101,7 +101,7 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
             let other: String = format!("{other:?}").chars().take(SHOWN).collect();
             Err(format!("its first message is not a hello but {other}"))
         }
-        Err(fault) => Err(format!("its first message is {fault}")),
+        Err(problem) => Err(format!("its first message is {problem}")),
     }
 }
 

@@ -201,7 +201,7 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
         #[cfg(feature = "erlang")]
         Encoding::Term => crate::term::decode(bytes),
     };
-    arguments.map_err(|fault| (Refusal::BadArg, fault))
+    arguments.map_err(|problem| (Refusal::BadArg, problem))
 }
 
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
@@ -214,7 +214,7 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
     };
     match encoded {
         Ok(()) => Ok(out),
-        Err(fault) => Err((Refusal::Codec, format!("cannot encode its result: {fault}"))),
+        Err(problem) => Err((Refusal::Codec, format!("cannot encode its result: {problem}"))),
     }
 }
 

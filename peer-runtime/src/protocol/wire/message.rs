@@ -174,15 +174,15 @@ pub(crate) enum ToOrigin<'a> {
 
 /// Bytes that are not a message.
 #[derive(Debug, thiserror::Error)]
-#[error("an invalid message of {length} bytes ({fault})")]
+#[error("an invalid message of {length} bytes ({problem})")]
 pub(crate) struct NoMessage {
     length: usize,
-    fault: postcard::Error,
+    problem: postcard::Error,
 }
 
 /// The message in a frame, and its payload.
 pub(crate) fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), NoMessage> {
-    postcard::take_from_bytes(bytes).map_err(|fault| NoMessage { length: bytes.len(), fault })
+    postcard::take_from_bytes(bytes).map_err(|problem| NoMessage { length: bytes.len(), problem })
 }
 
 /// Appends the frame of `message` with `payload` to `out`. If the frame is longer than `limit`, the error is its

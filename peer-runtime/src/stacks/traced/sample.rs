@@ -87,7 +87,7 @@ impl Sample {
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // This needs no system call for tracing, which some containers forbid.
         let memory = File::open(format!("/proc/{pid}/mem"))?;
-        Self::copied(pid, vec![ThreadSample::read(&memory, Registers::at_fault(registers), STACK)])
+        Self::copied(pid, vec![ThreadSample::read(&memory, Registers::at_crash(registers), STACK)])
     }
 
     /// Whether a signal such as SIGSTOP had stopped the process.
@@ -153,13 +153,13 @@ impl ThreadSample {
     /// Copies the stack of this thread.
     pub(super) fn of_this() -> Option<Self> {
         let (registers, stack) = os::copy_own_stack()?;
-        Some(Self { tid: None, start: registers[1], registers: Registers::at_fault(registers), stack })
+        Some(Self { tid: None, start: registers[1], registers: Registers::at_crash(registers), stack })
     }
 
     /// Copies the stack of another thread of this process.
     pub(super) fn of_own(tid: u32, deadline: Deadline) -> Option<Self> {
         let (registers, futex, stack) = os::copy_stack(tid, deadline)?;
-        let registers = Registers { futex, ..Registers::at_fault(registers) };
+        let registers = Registers { futex, ..Registers::at_crash(registers) };
         Some(Self { tid: None, start: registers.sp, registers, stack })
     }
 }

@@ -4,7 +4,7 @@ use super::*;
 
 /// The error for these bytes, from every way to read them.
 #[track_caller]
-fn fault(bytes: &[u8]) -> String {
+fn problem(bytes: &[u8]) -> String {
     let error = Term::from_binary(bytes).unwrap_err().to_string();
     assert!(error.len() < 200, "{error}");
     if let [tag::VERSION, rest @ ..] = bytes
@@ -19,21 +19,21 @@ fn fault(bytes: &[u8]) -> String {
 
 #[test]
 fn a_length_is_no_promise() {
-    let short = Fault::Short.to_string();
+    let short = Problem::Short.to_string();
     for tag in [tag::LIST, tag::LARGE_TUPLE, tag::MAP, tag::BINARY, tag::BIT_BINARY, tag::LARGE_BIG, tag::NEW_FUNCTION]
     {
-        assert_eq!(fault(&[131, tag, 255, 255, 255, 255]), short, "{tag}");
-        assert_eq!(fault(&[131, tag, 255, 255, 255, 255, 0, 0, 0]), short, "{tag}");
+        assert_eq!(problem(&[131, tag, 255, 255, 255, 255]), short, "{tag}");
+        assert_eq!(problem(&[131, tag, 255, 255, 255, 255, 0, 0, 0]), short, "{tag}");
     }
-    assert_eq!(fault(&[131, tag::SMALL_TUPLE, 255]), short);
-    assert_eq!(fault(&[131, tag::NEW_FUNCTION, 0, 0, 0, 0]), short);
-    assert_eq!(fault(&[131, tag::STRING, 255, 255]), short);
-    assert_eq!(fault(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]), short);
-    assert_eq!(fault(&[131]), short);
-    assert_eq!(fault(&[131, tag::COMPRESSED, 0, 0]), short);
-    assert!(fault(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864"));
-    assert!(fault(&[131, tag::COMPRESSED, 3, 255, 255, 255]).starts_with("the compressed term: "));
-    assert!(fault(&[]).contains("131") && fault(&[130, 97, 1]).contains("131"));
+    assert_eq!(problem(&[131, tag::SMALL_TUPLE, 255]), short);
+    assert_eq!(problem(&[131, tag::NEW_FUNCTION, 0, 0, 0, 0]), short);
+    assert_eq!(problem(&[131, tag::STRING, 255, 255]), short);
+    assert_eq!(problem(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]), short);
+    assert_eq!(problem(&[131]), short);
+    assert_eq!(problem(&[131, tag::COMPRESSED, 0, 0]), short);
+    assert!(problem(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864"));
+    assert!(problem(&[131, tag::COMPRESSED, 3, 255, 255, 255]).starts_with("the compressed term: "));
+    assert!(problem(&[]).contains("131") && problem(&[130, 97, 1]).contains("131"));
 }
 
 #[test]
@@ -43,15 +43,15 @@ fn nested_terms_have_a_limit() {
         [&[tag::SMALL_TUPLE, 1][..], &[tag::LIST, 0, 0, 0, 1], &[116, 0, 0, 0, 1, 106], &[108, 0, 0, 0, 1, 106]]
     {
         let nested = |levels| [&[131][..], &opening.repeat(levels), &[106, 106]].concat();
-        assert_eq!(fault(&nested(1_000_000)), Fault::Deep(DEPTH).to_string());
-        assert_eq!(fault(&nested(DEPTH + 1)), Fault::Deep(DEPTH).to_string());
+        assert_eq!(problem(&nested(1_000_000)), Problem::Deep(DEPTH).to_string());
+        assert_eq!(problem(&nested(DEPTH + 1)), Problem::Deep(DEPTH).to_string());
     }
     // The deepest ones fit on the stack of a thread.
     let chain = |levels| (0..levels).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
     let deepest = term(&chain(DEPTH));
     assert_eq!(deepest.to_string().matches("link").count(), DEPTH);
     assert_eq!(deepest, deepest.clone());
-    assert_eq!(deepest.get::<Chain>().unwrap_err().to_string(), Fault::Deep(DEPTH_OF_VALUES).to_string());
+    assert_eq!(deepest.get::<Chain>().unwrap_err().to_string(), Problem::Deep(DEPTH_OF_VALUES).to_string());
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Tree {
@@ -73,27 +73,27 @@ fn nested_terms_have_a_limit() {
 fn a_term_inside_a_name_is_no_name() {
     let pid = [tag::NEW_PID, 119, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0];
     for tag in [tag::NEW_PID, tag::PID, tag::NEW_PORT, tag::V4_PORT, tag::PORT, tag::REFERENCE, tag::EXPORT] {
-        assert_eq!(fault(&[&[131, tag], &pid[..]].concat()), Fault::Other("an atom").to_string());
-        assert_eq!(fault(&[&[131][..], &[tag].repeat(1_000_000)].concat()), Fault::Other("an atom").to_string());
+        assert_eq!(problem(&[&[131, tag], &pid[..]].concat()), Problem::Other("an atom").to_string());
+        assert_eq!(problem(&[&[131][..], &[tag].repeat(1_000_000)].concat()), Problem::Other("an atom").to_string());
     }
 }
 
 #[test]
 fn what_erlang_has_not_is_refused() {
-    let cases: [(&[u8], Fault); 10] = [
-        (&[tag::SMALL_ATOM_UTF8, 1, 0xff], Fault::Atom),
-        (&[&[tag::ATOM_UTF8, 1, 0][..], &[b'a'; 256]].concat(), Fault::Atom),
-        (&[&[tag::ATOM, 1, 0][..], &[b'a'; 256]].concat(), Fault::Atom),
-        (&[tag::NEW_FLOAT, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0], Fault::Float),
-        (&[&[tag::FLOAT][..], &[0; 31]].concat(), Fault::Float),
-        (&[tag::BIT_BINARY, 0, 0, 0, 1, 9, 0], Fault::Bits),
-        (&[tag::BIT_BINARY, 0, 0, 0, 1, 0, 0], Fault::Bits),
-        (&[tag::BIT_BINARY, 0, 0, 0, 0, 1], Fault::Bits),
-        (&[tag::NIL, 0, 0], Fault::Rest(2)),
-        (&[0], Fault::Tag(0)),
+    let cases: [(&[u8], Problem); 10] = [
+        (&[tag::SMALL_ATOM_UTF8, 1, 0xff], Problem::Atom),
+        (&[&[tag::ATOM_UTF8, 1, 0][..], &[b'a'; 256]].concat(), Problem::Atom),
+        (&[&[tag::ATOM, 1, 0][..], &[b'a'; 256]].concat(), Problem::Atom),
+        (&[tag::NEW_FLOAT, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0], Problem::Float),
+        (&[&[tag::FLOAT][..], &[0; 31]].concat(), Problem::Float),
+        (&[tag::BIT_BINARY, 0, 0, 0, 1, 9, 0], Problem::Bits),
+        (&[tag::BIT_BINARY, 0, 0, 0, 1, 0, 0], Problem::Bits),
+        (&[tag::BIT_BINARY, 0, 0, 0, 0, 1], Problem::Bits),
+        (&[tag::NIL, 0, 0], Problem::Rest(2)),
+        (&[0], Problem::Tag(0)),
     ];
     for (bytes, expected) in cases {
-        assert_eq!(fault(&[&[131], bytes].concat()), expected.to_string());
+        assert_eq!(problem(&[&[131], bytes].concat()), expected.to_string());
     }
 }
 

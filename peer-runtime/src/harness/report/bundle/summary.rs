@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use super::timeline::VERSION;
 use crate::harness::bundle::{self, Core, FileEntry, sources};
-use crate::harness::outcome::{AttemptOutcome, Fault, FirstCause};
+use crate::harness::outcome::{AttemptOutcome, FirstCause, Problem};
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::local;
@@ -42,7 +42,7 @@ impl Summary<'_> {
                 .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
                 .with("notes", own.map_or(&[][..], |own| &own.notes))
         });
-        let location = last.fault.as_ref().and_then(Fault::location);
+        let location = last.problem.as_ref().and_then(Problem::location);
         Object::default()
             .with("version", VERSION)
             .with("name", finished.name.as_str())

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::nodes::seconds;
 use crate::harness::declare::{Hook, ShouldPanic, Test};
-use crate::harness::outcome::{Fault, FirstCause, PanicFault, passes};
+use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
 use crate::util::timeouts;
 use crate::util::truncate;
 
@@ -33,12 +33,12 @@ pub(crate) struct Cause {
 
 impl Cause {
     /// The cause of the failure of a test.
-    pub(crate) fn of_test(test: &Test, fault: Option<&Fault>) -> Self {
-        let cause = Self { backtrace: fault.and_then(backtrace), ..of_body(test, fault) };
+    pub(crate) fn of_test(test: &Test, problem: Option<&Problem>) -> Self {
+        let cause = Self { backtrace: problem.and_then(backtrace), ..of_body(test, problem) };
         let name = test.path();
-        let unexpected = match (test.should_panic, fault) {
-            (ShouldPanic::With(expected), Some(fault))
-                if fault.panic_message().is_some() && !passes(test, Some(fault)) =>
+        let unexpected = match (test.should_panic, problem) {
+            (ShouldPanic::With(expected), Some(problem))
+                if problem.panic_message().is_some() && !passes(test, Some(problem)) =>
             {
                 format!("panic did not contain expected string {expected:?}\n")
             }
@@ -48,13 +48,13 @@ impl Cause {
     }
 
     /// The cause of the failure of a hook.
-    pub(crate) fn of_hook(name: &str, fault: &Fault) -> Self {
-        match fault {
-            Fault::Crashed(report) => Self::new(format!("`{name}` failed because a node went down"), report),
-            Fault::UnnoticedCrash(_) => {
-                Self::new(format!("a node of `{name}` crashed and no test noticed"), &fault.to_string())
+    pub(crate) fn of_hook(name: &str, problem: &Problem) -> Self {
+        match problem {
+            Problem::Crashed(report) => Self::new(format!("`{name}` failed because a node went down"), report),
+            Problem::UnnoticedCrash(_) => {
+                Self::new(format!("a node of `{name}` crashed and no test noticed"), &problem.to_string())
             }
-            _ => Self { backtrace: backtrace(fault), ..Self::new(hook_subject(name, fault), &fault.to_string()) },
+            _ => Self { backtrace: backtrace(problem), ..Self::new(hook_subject(name, problem), &problem.to_string()) },
         }
     }
 
@@ -118,29 +118,29 @@ impl fmt::Display for Cause {
 }
 
 /// The cause, still without the name of the test.
-fn of_body(test: &Test, fault: Option<&Fault>) -> Cause {
+fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
     let place = test.place;
     let bare = |text: String| Cause::new(text, "");
-    match fault {
+    match problem {
         None if test.should_panic != ShouldPanic::No => bare(format!("({place}) did not panic as expected")),
         None => bare("passed".to_owned()),
-        Some(Fault::Skipped(why)) => bare(format!("was skipped: {why}")),
-        Some(fault @ Fault::Init { .. }) => Cause::new("could not run", &fault.to_string()),
-        Some(Fault::End { hook, after_skip, fault }) => {
+        Some(Problem::Skipped(why)) => bare(format!("was skipped: {why}")),
+        Some(problem @ Problem::Init { .. }) => Cause::new("could not run", &problem.to_string()),
+        Some(Problem::End { hook, after_skip, problem }) => {
             let before = if *after_skip { "was skipped" } else { "passed" };
-            Cause::new(format!("{before}, then {}", hook_subject(hook, fault)), &fault.to_string())
+            Cause::new(format!("{before}, then {}", hook_subject(hook, problem)), &problem.to_string())
         }
-        Some(fault @ Fault::Drop(_)) => Cause::new("failed", &fault.to_string()),
-        Some(Fault::Interrupted) => bare("was interrupted".to_owned()),
-        Some(Fault::Panicked(PanicFault { message, location, .. })) => {
+        Some(problem @ Problem::Drop(_)) => Cause::new("failed", &problem.to_string()),
+        Some(Problem::Interrupted) => bare("was interrupted".to_owned()),
+        Some(Problem::Panicked(PanicProblem { message, location, .. })) => {
             let at = location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
             Cause::new(format!("panicked{at}"), message)
         }
-        Some(Fault::Returned(_)) => match fault.and_then(Fault::location) {
-            Some(location) => Cause::new(format!("failed at {location}"), &text(fault)),
-            None => Cause::new(format!("({place}) returned an error"), &text(fault)),
+        Some(Problem::Returned(_)) => match problem.and_then(Problem::location) {
+            Some(location) => Cause::new(format!("failed at {location}"), &text(problem)),
+            None => Cause::new(format!("({place}) returned an error"), &text(problem)),
         },
-        Some(Fault::Rank(failure)) => {
+        Some(Problem::Rank(failure)) => {
             let short = match failure.panic() {
                 Some(panic) => format!("panicked at {}:\n{}", panic.location(), panic.message()),
                 None => failure.reason(),
@@ -148,42 +148,42 @@ fn of_body(test: &Test, fault: Option<&Fault>) -> Cause {
             let subject = format!("({place}) failed in {}", failure.subject());
             Cause { short: Some(short), ..Cause::new(subject, &failure.to_string()) }
         }
-        Some(Fault::Boot(_)) => Cause::new(format!("({place}) failed to start its nodes"), &text(fault)),
-        Some(Fault::Crashed(report)) => Cause::new(format!("({place}) failed because a node went down"), report),
-        Some(Fault::TimedOut(limit)) => bare(format!("({place}) timed out after {}", timeouts::display(*limit))),
-        Some(Fault::GraceExpired(limit)) => {
+        Some(Problem::Boot(_)) => Cause::new(format!("({place}) failed to start its nodes"), &text(problem)),
+        Some(Problem::Crashed(report)) => Cause::new(format!("({place}) failed because a node went down"), report),
+        Some(Problem::TimedOut(limit)) => bare(format!("({place}) timed out after {}", timeouts::display(*limit))),
+        Some(Problem::GraceExpired(limit)) => {
             let limit = timeouts::display(*limit);
             bare(format!("({place}) was still running {limit} after the interrupt"))
         }
-        Some(Fault::Leaked(leaks)) => {
+        Some(Problem::Leaked(leaks)) => {
             let what = if leaks.len() == 1 { "a process" } else { "processes" };
             let leaks: Vec<String> = leaks.iter().map(ToString::to_string).collect();
             Cause::new(format!("({place}) leaked {what}, which `leaks = \"fail\"` forbids"), &leaks.join("\n"))
         }
-        Some(fault @ Fault::UnnoticedCrash(exits)) => {
+        Some(problem @ Problem::UnnoticedCrash(exits)) => {
             let who = if exits.len() == 1 { "a node" } else { "nodes" };
-            Cause::new(format!("({place}) passed, but {who} crashed unnoticed"), &fault.to_string())
+            Cause::new(format!("({place}) passed, but {who} crashed unnoticed"), &problem.to_string())
         }
-        Some(Fault::NotRun(error)) => bare(format!("({place}) could not run: {error}")),
+        Some(Problem::NotRun(error)) => bare(format!("({place}) could not run: {error}")),
     }
 }
 
-fn text(fault: Option<&Fault>) -> String {
-    fault.map(ToString::to_string).unwrap_or_default()
+fn text(problem: Option<&Problem>) -> String {
+    problem.map(ToString::to_string).unwrap_or_default()
 }
 
 /// Names a hook that did not pass, and where it failed or else where it is defined.
-fn hook_subject(name: &str, fault: &Fault) -> String {
-    let verb = if fault.is_skip() { "skipped" } else { "failed" };
-    match (fault.location(), Hook::find(name)) {
+fn hook_subject(name: &str, problem: &Problem) -> String {
+    let verb = if problem.is_skip() { "skipped" } else { "failed" };
+    match (problem.location(), Hook::find(name)) {
         (Some(location), _) => format!("`{name}` {verb} at {location}"),
         (None, Some(hook)) => format!("`{name}` ({}) {verb}", hook.place),
         (None, None) => format!("`{name}` {verb}"),
     }
 }
 
-fn backtrace(fault: &Fault) -> Option<String> {
-    fault.recorded_panic()?.backtrace()
+fn backtrace(problem: &Problem) -> Option<String> {
+    problem.recorded_panic()?.backtrace()
 }
 
 /// Indents text, after shortening one that is too long.

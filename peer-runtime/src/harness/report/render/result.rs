@@ -62,7 +62,7 @@ impl<'a> Rendered<'a> {
         let (last, before) =
             finished.attempts.split_last().map_or((None, &[][..]), |(last, before)| (Some(last), before));
         let earlier: Vec<Earlier<'a>> = before.iter().map(|attempt| earlier(finished, attempt)).collect();
-        let decisive = finished.decisive().filter(|attempt| finished.verdict.fails() || attempt.fault.is_some());
+        let decisive = finished.decisive().filter(|attempt| finished.verdict.fails() || attempt.problem.is_some());
         let cause = decisive.filter(|_| !finished.verdict.is_ok()).map(|attempt| cause(finished, attempt));
         let text = match &cause {
             Some(cause) => Some(cause.to_string() + &alone(finished)),
@@ -113,9 +113,9 @@ impl<'a> Rendered<'a> {
 }
 
 fn cause(finished: &Finished, attempt: &AttemptOutcome) -> Cause {
-    let cause = match (finished.test, &attempt.fault) {
-        (Some(test), fault) => Cause::of_test(test, fault.as_ref()),
-        (None, Some(fault)) => Cause::of_hook(&finished.name, fault),
+    let cause = match (finished.test, &attempt.problem) {
+        (Some(test), problem) => Cause::of_test(test, problem.as_ref()),
+        (None, Some(problem)) => Cause::of_hook(&finished.name, problem),
         (None, None) => Cause::default(),
     };
     cause.after(attempt.first_cause.clone())
@@ -125,7 +125,7 @@ fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> 
     let cause = cause(finished, attempt);
     let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
     Earlier {
-        verdict: attempt.fault.as_ref().map_or(Verdict::Failed, Verdict::of),
+        verdict: attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of),
         headline: cause.headline(),
         cause: cause.to_string() + &blocked.collect::<String>(),
         directory: attempt.directory.as_deref(),
@@ -136,13 +136,13 @@ fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> 
 
 /// The comments include whatever failed besides the cause.
 fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
-    let later = last.later.iter().map(|(hook, fault)| Cause::of_hook(hook, fault).to_string());
+    let later = last.later.iter().map(|(hook, problem)| Cause::of_hook(hook, problem).to_string());
     let lost_skip = last.lost_skip.iter().map(|why| {
         format!("`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the test itself")
     });
-    let skipped = match &last.fault {
-        Some(fault) if fault.is_skip() && finished.verdict.fails() => {
-            Some(format!("attempt {} was skipped: {fault}", finished.attempts.len()))
+    let skipped = match &last.problem {
+        Some(problem) if problem.is_skip() && finished.verdict.fails() => {
+            Some(format!("attempt {} was skipped: {problem}", finished.attempts.len()))
         }
         _ => None,
     };

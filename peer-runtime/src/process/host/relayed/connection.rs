@@ -20,7 +20,7 @@ use super::programs::Programs;
 use super::trunk::{self, Trunk, TrunkEnd};
 use crate::api::ip::{self, HostAddress};
 use crate::api::options::{EnvValue, Host};
-use crate::diag::error::{HostFailure, HostFault};
+use crate::diag::error::{HostFailure, HostProblem};
 use crate::diag::reason::Reason;
 use crate::os::process_tag::ProcessTag;
 use crate::process::client::{Output, Process, ProcessKeeper, SpawnRequest, Spawned};
@@ -147,12 +147,12 @@ impl HostConnection {
 
     /// The failure of a peer whose process could not be spawned there.
     pub(crate) fn failure(&self, program: String, error: &io::Error) -> HostFailure {
-        self.failed(HostFault::Spawn { program, kind: error.kind(), error: error.to_string() })
+        self.failed(HostProblem::Spawn { program, kind: error.kind(), error: error.to_string() })
     }
 
-    fn failed(&self, fault: HostFault) -> HostFailure {
+    fn failed(&self, problem: HostProblem) -> HostFailure {
         let launcher = self.host.program().to_string_lossy().into_owned();
-        HostFailure { host: format!("`{}`", self.host), launcher, fault, said: String::new() }
+        HostFailure { host: format!("`{}`", self.host), launcher, problem, said: String::new() }
     }
 
     fn lost(&self) -> io::Error {
@@ -168,7 +168,7 @@ impl HostConnection {
     /// Copies files into the directory of a node there.
     pub(crate) async fn copy_files(&self, files: &[CopiedFile], directory: &Path) -> Result<(), HostFailure> {
         let copied = self.try_copy_files(files, directory).await;
-        copied.map_err(|error| self.failed(HostFault::Copy { kind: error.kind(), error: error.to_string() }))
+        copied.map_err(|error| self.failed(HostProblem::Copy { kind: error.kind(), error: error.to_string() }))
     }
 
     async fn try_copy_files(&self, files: &[CopiedFile], directory: &Path) -> io::Result<()> {

@@ -14,7 +14,7 @@ use super::launcher::{KEPT, LauncherProcess, Said};
 use super::portable;
 use super::upload::Upload;
 use crate::api::options::Host;
-use crate::diag::error::{HostFailure, HostFault};
+use crate::diag::error::{HostFailure, HostProblem};
 use crate::diag::reason::Reason;
 use crate::os;
 use crate::process::launch::{self, Executable, NEEDS};
@@ -64,14 +64,14 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
 async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -> Result<Greeted, HostFailure> {
     let launcher_name = host.program().to_string_lossy().into_owned();
     let of = if launch::is_placed(host) { " of PEER_PLACEMENT" } else { "" };
-    let fail = |fault, said: &Said| HostFailure {
+    let fail = |problem, said: &Said| HostFailure {
         host: format!("`{host}`{of}"),
         launcher: launcher_name.clone(),
-        fault,
+        problem,
         said: said.text(),
     };
     let said = Said::default();
-    let other = |error: io::Error| fail(HostFault::Other(error.to_string()), &said);
+    let other = |error: io::Error| fail(HostProblem::Other(error.to_string()), &said);
     let folder = match host.is_container() {
         // Not on the I/O thread: it may be large.
         true => tokio::task::spawn_blocking(portable::copy).await.map_err(io::Error::other).and_then(|copied| copied),
@@ -81,28 +81,28 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
     let request = launch::connector(host, Executable { folder: &folder, build: os::build_id() }, peer);
     let spawned = LauncherProcess::spawn(request, host.is_per_peer()).await;
     let (launcher, stdin, output) =
-        spawned.map_err(|error| fail(HostFault::NotExecuted(error.kind(), error.to_string()), &said))?;
+        spawned.map_err(|error| fail(HostProblem::NotExecuted(error.kind(), error.to_string()), &said))?;
     let said = launcher.said.clone();
     let mut stream = Stream::text(LIMIT);
     let greeted = tokio::select! {
         greeted = hear(stdin, &output, &mut stream, &said) => greeted,
-        () = deadline.passed() => Err(HostFault::TimedOut(limit)),
+        () = deadline.passed() => Err(HostProblem::TimedOut(limit)),
     };
-    let mut fault = match greeted {
+    let mut problem = match greeted {
         Ok((hello, input)) => {
             // What was said so far explains no later end.
             said.clear();
             return Ok(Greeted { launcher, hello, input, output, stream });
         }
-        Err(fault) => fault,
+        Err(problem) => problem,
     };
-    if fault == HostFault::Ended(Reason::ConnectionClosed)
+    if problem == HostProblem::Ended(Reason::ConnectionClosed)
         && let Some(reason) = launcher.ended_within(KILLED).await
     {
-        fault = HostFault::Ended(reason);
+        problem = HostProblem::Ended(reason);
     }
     launcher.finish(KILLED).await;
-    Err(fail(fault, &said))
+    Err(fail(problem, &said))
 }
 
 /// Waits for the hello of the relay. Sends the executable first, if the host asks for it.
@@ -111,12 +111,12 @@ async fn hear(
     output: &Reader,
     stream: &mut Stream,
     said: &Said,
-) -> Result<(RelayHello, OwnedFd), HostFault> {
-    let failed = |error: io::Error| HostFault::Other(error.to_string());
+) -> Result<(RelayHello, OwnedFd), HostProblem> {
+    let failed = |error: io::Error| HostProblem::Other(error.to_string());
     let input = os::watch(input, Interest::WRITABLE).map_err(failed)?;
     let (mut line, mut upload) = (Vec::new(), Upload::default());
     loop {
-        match stream.next().map_err(|fault| HostFault::Other(fault.to_string()))? {
+        match stream.next().map_err(|problem| HostProblem::Other(problem.to_string()))? {
             // A login shell may print something first.
             Some(Item::Console(text)) => {
                 line.extend_from_slice(text);
@@ -140,14 +140,14 @@ async fn hear(
                     Ok((Relayed::Control(FromRelay::Hello(hello)), _)) if hello.protocol == PROTOCOL => {
                         Ok((*hello, input.into_inner()))
                     }
-                    _ => Err(HostFault::Other("its relay has another version of `peer`".to_owned())),
+                    _ => Err(HostProblem::Other("its relay has another version of `peer`".to_owned())),
                 };
             }
             None => match output.read(stream.spare()).await {
                 Ok(bytes @ 1..) => stream.filled(bytes),
                 _ => {
                     said.add(&line);
-                    return Err(HostFault::Ended(Reason::ConnectionClosed));
+                    return Err(HostProblem::Ended(Reason::ConnectionClosed));
                 }
             },
         }

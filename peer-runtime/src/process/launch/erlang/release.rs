@@ -57,7 +57,7 @@ impl Release {
     pub(super) fn read(root: PathBuf) -> Result<Self, String> {
         let path = root.join("releases/start_erl.data");
         let found = read(&path)
-            .map_err(|fault| format!("it is not the directory of a release of `mix` or `rebar3`: {fault}"))?;
+            .map_err(|problem| format!("it is not the directory of a release of `mix` or `rebar3`: {problem}"))?;
         let found = String::from_utf8_lossy(&found);
         let mut versions = found.split_whitespace();
         let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
@@ -66,7 +66,7 @@ impl Release {
         let path = root.join(format!("releases/{version}/start.boot"));
         let script = Term::from_binary(&read(&path)?).and_then(|script| script.get());
         let (_, (name, _), steps): (Atom, (String, Term), _) =
-            script.map_err(|fault| format!("`{}` is no boot script: {fault}", path.display()))?;
+            script.map_err(|problem| format!("`{}` is no boot script: {problem}", path.display()))?;
         let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
         Ok(Self { root, name, version: version.to_owned(), steps, erl })
     }

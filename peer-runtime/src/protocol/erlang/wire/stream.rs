@@ -1,7 +1,7 @@
 //! How the terms of OTP's `peer` module lie in a stream: each behind its length, or as special characters among text.
 
 use crate::protocol::wire::item::{Item, TooLong};
-use crate::term::reader::Fault;
+use crate::term::reader::Problem;
 use crate::term::tag;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,13 +39,13 @@ fn is_special(byte: u8) -> bool {
 }
 
 /// Appends the message that replaces a term beyond the limit. Takes its first [`HEAD`] bytes, its length and the limit.
-type Substitute = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Fault>;
+type Substitute = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Problem>;
 
 /// Finds the terms in what this process receives, and translates them.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     framing: Framing,
-    translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Fault>,
+    translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
     substitute: Option<Substitute>,
     /// How many bytes of the stream still belong to a term that was replaced.
     skipped: usize,
@@ -79,7 +79,7 @@ const HEAD: usize = 1024;
 const TRIES: usize = 16;
 
 impl Decoder {
-    pub(crate) fn new(framing: Framing, translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Fault>) -> Self {
+    pub(crate) fn new(framing: Framing, translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>) -> Self {
         Self {
             framing,
             translate,
@@ -272,7 +272,7 @@ impl Decoder {
 mod tests {
     use super::*;
 
-    fn copy(term: &[u8], out: &mut Vec<u8>) -> Result<(), Fault> {
+    fn copy(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
         out.extend_from_slice(term);
         Ok(())
     }
