@@ -15,11 +15,13 @@ use super::thread::{Call, Thread};
 const FRAMES: usize = 200;
 
 /// Where tokio and this crate park the threads that have no work.
-const PARKED: [&str; 5] = [
+const PARKED: [&str; 6] = [
     "multi_thread::park::",
     "blocking::pool::Inner",
     "peer_runtime::node::lead",
     "peer_runtime::protocol::link::",
+    // In servers of earlier releases.
+    "peer_runtime::link::",
     "peer_runtime::node::halt",
 ];
 
