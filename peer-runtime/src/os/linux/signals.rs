@@ -3,7 +3,7 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-use super::start::Start;
+use crate::os::Start;
 use crate::protocol::wire::keeper::Exit;
 
 /// A descriptor that is readable when a child has ended. It proves that this process has one thread, and blocks all

@@ -221,7 +221,7 @@ pub(crate) fn announce_crashes(console: BorrowedFd<'static>) {
     CONSOLE.get_or_init(|| (console, inode));
     install(CRASH_SIGNALS.len());
     WATCHED.store(std::process::id().cast_signed(), Ordering::Relaxed);
-    super::at_exit_with(announce_exit);
+    crate::os::at_exit_with(announce_exit);
 }
 
 /// The process ends on purpose, so it does not announce that.
