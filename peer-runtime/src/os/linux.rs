@@ -11,6 +11,8 @@ mod map;
 mod own_stack;
 #[cfg(feature = "stacks")]
 mod ptrace;
+#[cfg(feature = "faults")]
+pub(crate) mod seccomp;
 mod signals;
 #[cfg(feature = "stacks")]
 mod tcp_info;

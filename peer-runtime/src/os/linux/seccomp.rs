@@ -1,0 +1,229 @@
+//! Seccomp filters that suspend chosen system calls, and the listener that answers them.
+
+use std::ffi::c_long;
+use std::io;
+use std::mem::offset_of;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+
+use libc::{BPF_JEQ, BPF_JSET, seccomp_data, sock_filter};
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::{Errno, retry_on_intr};
+use rustix::ioctl::{Opcode, opcode};
+
+/// The kernel's `AUDIT_ARCH_*` of this build. Both are little-endian.
+const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
+    Some(0xc000_003e)
+} else if cfg!(all(target_arch = "aarch64", target_endian = "little")) {
+    Some(0xc000_00b7)
+} else {
+    None
+};
+
+const RECEIVE: Opcode = opcode::read_write::<libc::seccomp_notif>(b'!', 0);
+const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
+const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
+const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
+
+/// A system call to suspend. Conditions test the low 32 bits of an argument.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rule {
+    call: c_long,
+    /// The index of the argument, the comparison, and its operand.
+    condition: Option<(usize, u32, u32)>,
+}
+
+impl Rule {
+    pub(crate) const fn always(call: c_long) -> Self {
+        Self { call, condition: None }
+    }
+
+    pub(crate) const fn equal(call: c_long, argument: usize, value: u32) -> Self {
+        Self { call, condition: Some((argument, BPF_JEQ, value)) }
+    }
+
+    pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
+        Self { call, condition: Some((argument, BPF_JSET, mask)) }
+    }
+}
+
+/// A compiled filter.
+pub(crate) struct Filter(Vec<sock_filter>);
+
+impl Filter {
+    /// Suspends the calls that match a rule, and every call of a program of another architecture.
+    pub(crate) fn new(rules: &[Rule]) -> Self {
+        let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
+        let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
+        let skip_unless = |comparison, operand, count| instruction(libc::BPF_JMP | comparison, operand, 0, count);
+        let suspend = instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0);
+        let skip_if_native = instruction(libc::BPF_JMP | BPF_JEQ, ARCHITECTURE.unwrap_or_default(), 1, 0);
+        let mut program = vec![load(offset_of!(seccomp_data, arch)), skip_if_native, suspend];
+        for Rule { call, condition } in rules {
+            program.push(load(offset_of!(seccomp_data, nr)));
+            program.push(skip_unless(BPF_JEQ, *call as u32, if condition.is_some() { 3 } else { 1 }));
+            if let Some((argument, comparison, operand)) = *condition {
+                program.push(load(offset_of!(seccomp_data, args) + argument * size_of::<u64>()));
+                program.push(skip_unless(comparison, operand, 1));
+            }
+            program.push(suspend);
+        }
+        program.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0, 0));
+        Self(program)
+    }
+
+    /// Installs the filter on this thread and its future threads and children, for good. Does not allocate.
+    ///
+    /// Fails with `EBUSY` if the thread already has a filter with a listener.
+    pub(crate) fn install(&self) -> io::Result<Listener> {
+        ARCHITECTURE.ok_or(Errno::NOSYS)?;
+        // With this flag, only SIGKILL interrupts a call that the listener has received.
+        let mut flags = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+        let mut installed = self.install_with(flags);
+        if matches!(installed, Err(Errno::INVAL)) {
+            flags = 0; // Before Linux 5.19.
+            installed = self.install_with(flags);
+        }
+        if matches!(installed, Err(Errno::ACCESS)) {
+            rustix::thread::set_no_new_privs(true)?;
+            installed = self.install_with(flags);
+        }
+        Ok(installed?)
+    }
+
+    fn install_with(&self, flags: libc::c_ulong) -> Result<Listener, Errno> {
+        let program = libc::sock_fprog { len: self.0.len() as u16, filter: self.0.as_ptr().cast_mut() };
+        let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+        // SAFETY: the kernel only reads the program, and returns a new descriptor that nothing else owns.
+        unsafe {
+            match libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program) {
+                ..0 => Err(last_errno()),
+                listener => Ok(Listener(OwnedFd::from_raw_fd(listener as RawFd))),
+            }
+        }
+    }
+}
+
+/// A suspended system call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Notification {
+    id: u64,
+    pub(crate) tid: u32,
+    /// `None` for a program of another architecture, whose calls have other numbers.
+    pub(crate) call: Option<c_long>,
+    pub(crate) args: [u64; 6],
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Answer {
+    /// The kernel runs the call.
+    Continue,
+    Value(i64),
+    Error(Errno),
+}
+
+/// Receives the calls that a filter suspends. Once it is closed, they fail with `ENOSYS`.
+#[derive(Debug)]
+pub(crate) struct Listener(OwnedFd);
+
+impl Listener {
+    /// Blocks until the next call. Returns `None` when no thread has the filter any more. Call it from one thread only.
+    pub(crate) fn next(&self) -> io::Result<Option<Notification>> {
+        loop {
+            let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
+            retry_on_intr(|| poll(&mut polled, None))?;
+            let events = polled[0].revents();
+            if events.contains(PollFlags::HUP) {
+                return Ok(None);
+            }
+            if events.contains(PollFlags::IN)
+                && let Some(notification) = self.receive()?
+            {
+                return Ok(Some(notification));
+            }
+        }
+    }
+
+    /// Takes a call from a listener that is readable. Returns `None` if a signal has interrupted the call since then.
+    pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
+        // SAFETY: it consists of integers.
+        let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
+        // SAFETY: the type of the request.
+        match unsafe { self.control(RECEIVE, &mut received) } {
+            Ok(()) => {
+                let call = (Some(received.data.arch) == ARCHITECTURE).then_some(received.data.nr.into());
+                Ok(Some(Notification { id: received.id, tid: received.pid, call, args: received.data.args }))
+            }
+            Err(Errno::NOENT) => Ok(None),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
+    /// Whether the caller still waits. If so, its thread id has not been reused.
+    pub(crate) fn is_waiting(&self, notification: &Notification) -> bool {
+        // SAFETY: the type of the request.
+        unsafe { self.control(IS_VALID, &mut { notification.id }) }.is_ok()
+    }
+
+    /// Resumes the caller. Returns whether it was still waiting.
+    pub(crate) fn answer(&self, notification: &Notification, answer: Answer) -> bool {
+        let (val, error, flags) = match answer {
+            Answer::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            Answer::Value(value) => (value, 0, 0),
+            Answer::Error(errno) => (0, -errno.raw_os_error(), 0),
+        };
+        // SAFETY: the type of the request.
+        unsafe { self.control(SEND, &mut libc::seccomp_notif_resp { id: notification.id, val, error, flags }) }.is_ok()
+    }
+
+    /// Resumes the caller with a copy of `fd` as its result, or with the error that prevents this, such as `EMFILE`.
+    /// Returns whether the caller got the descriptor. Needs Linux 5.14.
+    pub(crate) fn answer_with_descriptor(&self, notification: &Notification, fd: impl AsFd, cloexec: bool) -> bool {
+        let mut request = libc::seccomp_notif_addfd {
+            id: notification.id,
+            flags: libc::SECCOMP_ADDFD_FLAG_SEND as u32,
+            srcfd: fd.as_fd().as_raw_fd().unsigned_abs(),
+            newfd: 0,
+            newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
+        };
+        // SAFETY: the type of the request, and two signal sets on this stack. Signals are blocked, since an interrupted
+        // request counts as answered and cannot be repeated.
+        let added = unsafe {
+            let (mut all, mut before) = std::mem::zeroed();
+            libc::sigfillset(&raw mut all);
+            libc::pthread_sigmask(libc::SIG_SETMASK, &raw const all, &raw mut before);
+            let added = self.control(ADD_DESCRIPTOR, &mut request);
+            libc::pthread_sigmask(libc::SIG_SETMASK, &raw const before, std::ptr::null_mut());
+            added
+        };
+        if let Err(errno) = added {
+            self.answer(notification, Answer::Error(errno));
+        }
+        added.is_ok()
+    }
+
+    /// # Safety
+    /// `T` must be the type that `request` takes.
+    unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
+        // SAFETY: as the caller promises.
+        retry_on_intr(|| match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
+            ..0 => Err(last_errno()),
+            _ => Ok(()),
+        })
+    }
+}
+
+impl From<OwnedFd> for Listener {
+    fn from(fd: OwnedFd) -> Self {
+        Self(fd)
+    }
+}
+
+impl AsFd for Listener {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+fn last_errno() -> Errno {
+    Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)
+}
