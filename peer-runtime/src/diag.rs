@@ -2,6 +2,7 @@
 
 pub(crate) mod error;
 pub(crate) mod failure;
+pub(crate) mod fault_band;
 pub(crate) mod leak;
 pub(crate) mod panic;
 pub(crate) mod reason;

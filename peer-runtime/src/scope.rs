@@ -18,6 +18,7 @@ pub(crate) use console::{Line, Show};
 pub use current::{Entered, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
 pub(crate) use current::{has_no_root, root, send_to_root};
 
+pub(crate) use handle::Attachment;
 pub use handle::Scope;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use panics::Panicked;

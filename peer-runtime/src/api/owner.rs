@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::api::barrier::BarrierGate;
 use crate::api::mailbox::Message;
 use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::fault_band::FaultBand;
 use crate::diag::leak::Leak;
 use crate::diag::reason::Reason;
 
@@ -24,6 +25,8 @@ pub(crate) enum PeerEvent<'a> {
     Note(&'a str),
     /// It sent a message; in a node, the origin sent one to it.
     Message(Message),
+    /// The test has injected a fault that lasts.
+    Band(&'a FaultBand),
     /// It leaked a process. Its console already says so.
     Leaked(Leak),
     /// It is linked, and ended unexpectedly.

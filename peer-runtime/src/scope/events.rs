@@ -25,6 +25,7 @@ impl PeerEvents for Scope {
                     self.0.console.note(name, &why);
                 }
             }
+            PeerEvent::Band(band) => self.add_band(band),
             // A program reports leaks on its console only.
             PeerEvent::Leaked(leak) if self.is_test() => self.0.leaks.lock().push(leak),
             PeerEvent::Leaked(_) => {}

@@ -17,6 +17,7 @@ use super::{program, route};
 use crate::api::mailbox::Mailboxes;
 use crate::api::options::StartOptions;
 use crate::diag::error::{Error, ErrorKind};
+use crate::diag::fault_band::{BandSpan, FaultBand};
 use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
 use crate::diag::reason::Reason;
@@ -36,6 +37,11 @@ const SCOPE_END: Duration = Duration::from_secs(10);
 
 /// How many bytes of comments a test keeps.
 const COMMENTS: usize = 1 << 20;
+/// How many bands a test keeps, the newest ones.
+const BANDS: usize = 2_000;
+
+/// The name and the content of a file for the bundle.
+pub(crate) type Attachment = (String, Arc<[u8]>);
 
 /// Receives the report of a linked peer with `PeerDown::Crash` that went down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
@@ -74,6 +80,8 @@ pub(super) struct Shared {
     /// The scopes of the groups around it, whose peers it may use.
     outer: Vec<Scope>,
     comments: Mutex<BoundedLog<String>>,
+    bands: Mutex<BoundedLog<FaultBand>>,
+    attachments: Mutex<Vec<Attachment>>,
     panics: Panics,
     pub(super) resources: Arc<Resources>,
 }
@@ -115,6 +123,8 @@ impl Scope {
             incidents: Incidents::default(),
             outer,
             comments: Mutex::new(BoundedLog::new(COMMENTS)),
+            bands: Mutex::new(BoundedLog::new(BANDS)),
+            attachments: Mutex::default(),
             panics: Panics::new(),
             resources: Arc::new(resources),
         }))
@@ -251,6 +261,31 @@ impl Scope {
             comments.insert(0, format!("({dropped} earlier comments were dropped)"));
         }
         comments
+    }
+
+    pub(crate) fn add_band(&self, band: &FaultBand) {
+        self.0.bands.lock().push(band.clone(), 1);
+    }
+
+    /// Its bands and those of its groups since it began, oldest first.
+    pub(crate) fn bands(&self) -> Vec<BandSpan> {
+        let mut spans = Vec::new();
+        for scope in self.and_outer() {
+            spans.extend(scope.0.bands.lock().iter().filter_map(|band| band.span(self.since())));
+        }
+        spans.sort_by_key(|span| span.at);
+        spans
+    }
+
+    /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of this name.
+    pub(crate) fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
+        let mut attachments = self.0.attachments.lock();
+        attachments.retain(|(earlier, _)| earlier != name);
+        attachments.push((name.to_owned(), content.into().into()));
+    }
+
+    pub(crate) fn attachments(&self) -> Vec<Attachment> {
+        self.0.attachments.lock().clone()
     }
 
     /// Keeps a panic of a thread of this scope. Returns false if the panic must be printed.

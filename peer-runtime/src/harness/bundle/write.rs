@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::files::Files;
 use super::{page, run};
+use crate::scope::Attachment;
 use crate::util::name;
 
 /// How many bytes of a test's or node's name a file name keeps. File systems allow 255 for a name.
@@ -21,6 +22,7 @@ pub(crate) struct Bundle<'a> {
     pub(crate) timeline: String,
     /// The name and the text of the report, the stacks and each crash dump.
     pub(crate) reports: Vec<(String, String)>,
+    pub(crate) attachments: &'a [Attachment],
     pub(crate) files: Option<&'a Files>,
 }
 
@@ -54,6 +56,9 @@ impl Bundle<'_> {
         self.files.map_or(Ok(()), |files| files.move_to(test))?;
         for (file, text) in &self.reports {
             fs::write(test.join(file), text)?;
+        }
+        for (file, content) in self.attachments {
+            fs::write(test.join(file), content)?;
         }
         fs::write(test.join("summary.json"), &self.summary)?;
         fs::write(test.join("timeline.jsonl"), &self.timeline)?;

@@ -7,7 +7,7 @@ use super::first_cause::FirstCause;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
-use crate::scope::{Line, Scope};
+use crate::scope::{Attachment, Line, Scope};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
 #[derive(Default)]
@@ -33,6 +33,8 @@ pub(crate) struct AttemptOutcome {
     pub(crate) lost_skip: Option<String>,
     /// When the body failed.
     pub(crate) failed_at: Option<Instant>,
+    /// Further files for the bundle.
+    pub(crate) attachments: Vec<Attachment>,
     /// The files of the nodes, as they were at the failure.
     #[cfg(feature = "harness")]
     pub(crate) files: Option<crate::harness::bundle::Files>,
@@ -40,8 +42,8 @@ pub(crate) struct AttemptOutcome {
 
 impl AttemptOutcome {
     /// Copies the files of the nodes for the bundle. Only the first call counts.
-    #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
+        self.attachments = scope.attachments();
         #[cfg(feature = "harness")]
         if self.files.is_none()
             && crate::harness::bundle::is_wanted()

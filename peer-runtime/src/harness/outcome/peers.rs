@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::node_panics::NodePanics;
 use super::problem::Problem;
+use crate::diag::fault_band::BandSpan;
 use crate::origin::Snapshot;
 use crate::protocol::registry;
 use crate::scope::Scope;
@@ -20,6 +21,8 @@ pub(crate) struct Peers {
     pub(crate) barriers: Vec<String>,
     /// The peers of the groups around the test.
     pub(crate) of_groups: Vec<Snapshot>,
+    /// The lasting faults that were injected until then.
+    pub(crate) bands: Vec<BandSpan>,
     /// The stacks of the running ones, if the test failed.
     pub(crate) stacks: Stacks,
     pub(crate) panics: NodePanics,
@@ -37,7 +40,7 @@ impl Peers {
     pub(crate) fn of(scope: &Scope) -> Self {
         let of_groups = scope.outer().iter().flat_map(Scope::peers).collect();
         let (since, barriers) = (Some(scope.since()), scope.barriers().waits_of_own_threads());
-        Self { since, own: scope.peers(), barriers, of_groups, ..Self::default() }
+        Self { since, own: scope.peers(), barriers, of_groups, bands: scope.bands(), ..Self::default() }
     }
 
     /// Like [`of`](Self::of). After a failure, also takes the stacks: the cause may be on another node.

@@ -165,6 +165,7 @@ fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> 
         summary: summary.json(),
         timeline: timeline.json(),
         reports,
+        attachments: &last.attachments,
         files: last.files.as_ref(),
     };
     let directory = result.details.bundle.insert(bundle.write()?).with_file_name("");

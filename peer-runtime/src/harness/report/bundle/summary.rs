@@ -66,6 +66,7 @@ impl Summary<'_> {
             .with_all("nodes", nodes)
             .with("sources", self.sources(location.as_deref(), &stacks))
             .with("reports", self.reports.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
+            .with("attachments", last.attachments.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
             .with_some("directory", json::directory(details.directory))
             .with_all("files", last.files.iter().flat_map(|files| &files.entries).map(file))
             .with_all("cores", self.cores.iter().map(core))

@@ -27,6 +27,8 @@ struct Event<'a> {
     at: Duration,
     took: Option<Duration>,
     node: &'a str,
+    /// The nodes of a band.
+    nodes: Option<&'a [String]>,
     kind: &'static str,
     text: Cow<'a, str>,
 }
@@ -52,10 +54,17 @@ impl<'a> Timeline<'a> {
                 };
                 let took = matches!(kind, "boot" | "call" | "barrier").then_some(activity.took);
                 let at = activity.since.saturating_duration_since(since);
-                events.push(Event { at, took, node: peer.name(), kind, text: text.into() });
+                events.push(Event { at, took, node: peer.name(), nodes: None, kind, text: text.into() });
             }
         }
-        let mark = |at, kind, text| Event { at, took: None, node: "", kind, text };
+        let mark = |at, kind, text| Event { at, took: None, node: "", nodes: None, kind, text };
+        for band in &last.peers.bands {
+            let begin = mark(band.at, "band", band.text.as_str().into());
+            events.push(Event { took: Some(band.took), nodes: Some(&band.nodes), ..begin });
+            if band.is_healed {
+                events.push(mark(band.at + band.took, "healed", format!("healed: {}", band.text).into()));
+            }
+        }
         let dropped = last.output.len() - result.details.output.len();
         if dropped > 0 {
             events.push(mark(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out").into()));
@@ -81,7 +90,7 @@ impl<'a> Timeline<'a> {
     }
 
     pub(super) fn json(&self) -> String {
-        let line = |Event { at, took, node, kind, text }: &Event<'_>| {
+        let line = |Event { at, took, node, nodes, kind, text }: &Event<'_>| {
             Object::default()
                 .with("version", VERSION)
                 .with("at", at.as_secs_f64())
@@ -89,6 +98,7 @@ impl<'a> Timeline<'a> {
                 .with("node", *node)
                 .with("text", &*sanitize::text(text))
                 .with_some("took", took.map(|took| took.as_secs_f64()))
+                .with_some("nodes", *nodes)
                 .line()
         };
         self.events.iter().map(line).collect()

@@ -5,9 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::palette::Palette;
+use crate::diag::fault_band::BandSpan;
 use crate::harness::outcome::{FunctionPlace, Peers};
 use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
+
+/// How many bands a text report lists, the newest ones.
+const BANDS: usize = 30;
 
 /// The descriptions of the peers of a test.
 #[derive(Clone, Debug, Default)]
@@ -68,6 +72,7 @@ pub(crate) struct Details<'a> {
     /// The page of the bundle.
     pub(crate) bundle: Option<PathBuf>,
     pub(crate) comments: Vec<String>,
+    pub(crate) bands: &'a [BandSpan],
     pub(crate) nodes: Described,
     pub(crate) output: &'a [Line],
     /// Whether the report repeats what was shown live. Only that of a bundle does.
@@ -103,9 +108,22 @@ impl<'a> Details<'a> {
                 let _ = writeln!(text, "  {line}");
             }
         }
+        self.band_list(&mut text);
         self.node_list(&self.nodes.own, "", palette, &mut text);
         self.node_list(&self.nodes.of_groups, " of its groups", palette, &mut text);
         text
+    }
+
+    fn band_list(&self, text: &mut String) {
+        let _ = match self.bands.len() {
+            0 => return,
+            1..=BANDS => writeln!(text, "\nfaults:"),
+            all => writeln!(text, "\nthe last {BANDS} of {all} faults:"),
+        };
+        for band in &self.bands[self.bands.len().saturating_sub(BANDS)..] {
+            let end = if band.is_healed { seconds(band.at + band.took) } else { "the end".to_owned() };
+            let _ = writeln!(text, "{:>9} to {end:<8} {}", seconds(band.at), band.text);
+        }
     }
 
     fn node_list(&self, nodes: &[Description], whose: &str, palette: Palette, text: &mut String) {

@@ -152,6 +152,7 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
         directory: last.directory.as_deref(),
         bundle: None,
         comments,
+        bands: &last.peers.bands,
         nodes,
         output: &last.output,
         repeats: false,
