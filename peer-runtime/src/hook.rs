@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-#[cfg(feature = "erlang")]
-use crate::distribution;
 #[cfg(feature = "test")]
 use crate::harness;
 use crate::node;
@@ -30,15 +28,13 @@ fn before_main(start: &os::Start) {
         keeper::serve(start);
     }
     host::serve_if_asked(&args);
-    #[cfg(feature = "erlang")]
-    distribution::serve(node::erlang::Served);
+    node::erlang::offer_functions();
     // Registered first, so they run last, the second one before the first.
     os::at_exit(client::end_keeper);
     os::at_exit(host::leave_all);
     let is_test = is_test_executable();
     let Some(at) = args.iter().position(|arg| arg == SELF || arg == MAIN) else {
-        #[cfg(feature = "erlang")]
-        if !is_test && let Some(prepared) = node::erlang::prepare(&args, start, Arc::new(scope::root().clone())) {
+        if !is_test && let Some(prepared) = node::erlang::prepare(&args, start, || Arc::new(scope::root().clone())) {
             return node::keep(prepared);
         }
         if is_test {

@@ -4,7 +4,7 @@
 //! which they may import each other.
 
 #![cfg_attr(
-    not(all(feature = "harness", feature = "hosts")),
+    not(all(feature = "erlang", feature = "harness", feature = "hosts")),
     allow(dead_code, unused_imports, unreachable_pub, reason = "only these features use some items of this crate")
 )]
 
@@ -18,7 +18,7 @@ mod util;
 
 mod os;
 
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "term/none.rs")]
 mod term;
 
 mod diag;
@@ -68,7 +68,7 @@ pub mod erlang {
         Caller, Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node,
     };
     pub use crate::node::erlang::{own_node, raise};
-    pub use crate::origin::Eval;
+    pub use crate::origin::erlang::Eval;
     pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
 }
 pub use api::eventually::{Look, eventually};

@@ -27,14 +27,16 @@ mod boot;
 mod call;
 mod debugger;
 mod descriptors;
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "node/erlang/none.rs")]
 pub(crate) mod erlang;
+#[cfg_attr(not(feature = "erlang"), path = "node/erlang_origin/none.rs")]
+mod erlang_origin;
 mod halt;
 mod input;
 mod lead;
 mod runtime;
 mod serve;
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "node/tunnel/none.rs")]
 mod tunnel;
 
 #[cfg(feature = "test")]

@@ -12,8 +12,10 @@ mod connection;
 mod control;
 mod crash_site;
 mod describe;
-#[cfg(feature = "erlang")]
-mod erlang;
+#[cfg_attr(not(feature = "erlang"), path = "origin/erlang/none.rs")]
+pub(crate) mod erlang;
+#[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]
+mod erlang_peer;
 mod executable;
 mod faults;
 #[cfg(feature = "harness")]
@@ -40,8 +42,6 @@ pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
 pub(crate) use describe::{Description, Snapshot};
-#[cfg(feature = "erlang")]
-pub use erlang::Eval;
 #[cfg(feature = "harness")]
 pub(crate) use footprint::Footprint;
 pub(crate) use handle::{Adopter, AfterRestart, Handle};

@@ -2,6 +2,7 @@
 //!
 //! The book says which term a Rust value is: `docs/erlang/data.md`.
 
+use std::any::Any;
 use std::borrow::Cow;
 
 use serde::Serialize;
@@ -131,6 +132,17 @@ pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Res
         out.truncate(before);
         error.to_string()
     })
+}
+
+/// Like [`append`], but an empty `Vec<u8>` is a binary, too.
+pub(crate) fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
+        Some(bytes) => {
+            writer::binary(out, bytes);
+            Ok(())
+        }
+        None => append(value, out),
+    }
 }
 
 /// Appends the arguments of a function as a list. They are a tuple, a list, or `()`.

@@ -1,10 +1,12 @@
-//! Encodes serde values as payloads, in one of two encodings. The message header says which one.
+//! Encodes serde values as payloads, in one of three encodings. The message header says which one.
 
 use std::any::Any;
 
 use postcard::ser_flavors::Flavor;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::term;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Encoding {
@@ -13,7 +15,6 @@ pub(crate) enum Encoding {
     /// Between different builds: self-describing, so that decoding another type fails.
     MessagePack,
     /// With nodes of Erlang.
-    #[cfg(feature = "erlang")]
     Term,
 }
 
@@ -23,8 +24,7 @@ impl Encoding {
         match self {
             Self::Postcard => to_postcard(value, out),
             Self::MessagePack => to_message_pack(value, out),
-            #[cfg(feature = "erlang")]
-            Self::Term => crate::term::append(value, out),
+            Self::Term => term::append(value, out),
         }
     }
 
@@ -33,8 +33,7 @@ impl Encoding {
         match self {
             Self::Postcard => from_postcard(bytes),
             Self::MessagePack => from_message_pack(bytes),
-            #[cfg(feature = "erlang")]
-            Self::Term => crate::term::decode(bytes),
+            Self::Term => term::decode(bytes),
         }
     }
 }
@@ -63,18 +62,6 @@ pub(crate) fn to_message_pack<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8
         out.truncate(before);
         error.to_string()
     })
-}
-
-/// Encodes a value as a term of Erlang. An empty `Vec<u8>` is a binary, too.
-#[cfg(feature = "erlang")]
-pub(crate) fn to_term<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
-    match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
-        Some(bytes) => {
-            crate::term::writer::binary(out, bytes);
-            Ok(())
-        }
-        None => crate::term::append(value, out),
-    }
 }
 
 pub(crate) fn from_postcard<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String> {

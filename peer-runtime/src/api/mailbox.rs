@@ -21,6 +21,8 @@ use crate::util::mutex::Mutex;
 use crate::util::timeouts::{CALL, Deadline};
 
 mod address;
+#[cfg(feature = "erlang")]
+mod pid;
 
 pub use address::{Address, Recipient};
 pub(crate) use address::{ROOT, Target};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 mod argument;
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
 mod host;
 mod kinds;
@@ -16,7 +16,6 @@ mod ready;
 mod verify;
 
 pub use argument::{Argument, Displayed};
-#[cfg(feature = "erlang")]
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};
@@ -60,7 +59,6 @@ pub struct StartOptions {
     pub(crate) exec: Option<Exec>,
     pub(crate) release: Option<String>,
     pub(crate) program: Option<Exec>,
-    #[cfg(feature = "erlang")]
     pub(crate) erlang: Option<Erlang>,
     pub(crate) ready: Option<Ready>,
     pub(crate) connection: Connection,
@@ -385,10 +383,7 @@ impl StartOptions {
     }
 
     pub(crate) fn is_erlang(&self) -> bool {
-        #[cfg(feature = "erlang")]
-        return self.erlang.is_some();
-        #[cfg(not(feature = "erlang"))]
-        false
+        self.erlang.is_some()
     }
 
     pub(crate) fn relays_console(&self) -> bool {
@@ -434,7 +429,6 @@ impl fmt::Display for StartOptions {
             ("exec", self.exec.as_ref().map(Exec::to_string)),
             ("release", self.release.as_ref().map(|release| format!("{release:?}"))),
             ("program", self.program.as_ref().map(Exec::to_string)),
-            #[cfg(feature = "erlang")]
             ("erlang", self.erlang.as_ref().map(Erlang::to_string)),
             ("connection", (self.connection != defaults.connection).then(|| format!("{:?}", self.connection))),
             ("ready", self.ready.as_ref().map(Ready::to_string)),

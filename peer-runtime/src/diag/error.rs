@@ -11,12 +11,11 @@ use crate::util::sanitize;
 use crate::util::timeouts;
 
 mod boot_failure;
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "error/exception/none.rs")]
 mod exception;
 mod host_failure;
 
 pub(crate) use boot_failure::{BootFailure, BootPhase, SpawnProblem};
-#[cfg(feature = "erlang")]
 pub use exception::{Class, Exception};
 pub(crate) use host_failure::{HostFailure, HostProblem};
 
@@ -55,7 +54,6 @@ pub(crate) enum ErrorKind {
     /// The function returned an error.
     Returned,
     /// A function of Erlang raised an exception.
-    #[cfg(feature = "erlang")]
     Raised(Box<Exception>),
     Undef,
     BadArg,
@@ -215,22 +213,18 @@ impl Error {
         }
     }
 
+    fn is_erlang_error(&self, reason: &str) -> bool {
+        matches!(&self.0.kind, ErrorKind::Raised(exception) if exception.is_error(reason))
+    }
+
     /// Whether the node does not have the function. OTP's `undef`.
     pub fn is_undef(&self) -> bool {
-        #[cfg(feature = "erlang")]
-        if self.exception().is_some_and(|exception| exception.is_error("undef")) {
-            return true;
-        }
-        self.0.kind == ErrorKind::Undef
+        self.0.kind == ErrorKind::Undef || self.is_erlang_error("undef")
     }
 
     /// Whether the function takes other arguments. OTP's `badarg`.
     pub fn is_badarg(&self) -> bool {
-        #[cfg(feature = "erlang")]
-        if self.exception().is_some_and(|exception| exception.is_error("badarg")) {
-            return true;
-        }
-        self.0.kind == ErrorKind::BadArg
+        self.0.kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
 
     /// Whether a start option was invalid; the text names the option and the value. Also true if an operation needs an
@@ -320,7 +314,6 @@ impl fmt::Display for Error {
         let (what, hint) = match kind {
             ErrorKind::BootFailed(failure) => (&failure.to_string(), &failure.hint()),
             ErrorKind::Panic(panic) => (&panic.to_string(), hint),
-            #[cfg(feature = "erlang")]
             ErrorKind::Raised(exception) => (&exception.to_string(), hint),
             _ => (what, hint),
         };

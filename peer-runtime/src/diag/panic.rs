@@ -11,7 +11,6 @@ mod payload;
 mod remote;
 
 pub(crate) use frames::{Frames, users_location};
-#[cfg(feature = "erlang")]
 pub(crate) use hook::last;
 pub(crate) use hook::{
     BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught, printed_location,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::messages::Payload;
 use crate::distribution::flags;
 use crate::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large};
+use crate::protocol::wire::dialect::Decode;
 use crate::term::{self, Atom, Charlist, Term};
 
 /// A type like those of users, with what the payload of messages does not have.

@@ -6,8 +6,9 @@ use std::os::fd::OwnedFd;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
-use super::{debugger, descriptors, halt, input};
+use super::{debugger, descriptors, halt, input, tunnel};
 use crate::api::owner::PeerEvents;
 use crate::os;
 use crate::protocol::link::blocking::{self, Incoming, Outgoing};
@@ -31,8 +32,7 @@ pub(crate) struct Prepared {
     pub(super) input: input::Feeder,
     pub(super) owner: Arc<dyn PeerEvents>,
     /// Set if the origin is a node of Erlang.
-    #[cfg(feature = "erlang")]
-    pub(super) otp: Option<super::erlang::OtpNode>,
+    pub(super) erlang: Option<ErlangOrigin>,
 }
 
 /// Set before main in a node that also runs its main; taken when main enters.
@@ -72,8 +72,7 @@ fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Pr
         Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
         _ => {
             return Err(io::Error::other(
-                "the boot specification is from another version of `peer`; rebuild both sides with the same one \
-                (`Connection::Distribution` needs the feature `erlang` on both)",
+                "the boot specification is from another version of `peer`; rebuild both sides with the same one",
             ));
         }
     };
@@ -93,16 +92,7 @@ fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Pr
         }
     };
     incoming.stream.set_limit(spec.frame_limit as usize);
-    Ok(Prepared {
-        spec,
-        args,
-        incoming,
-        frames,
-        input,
-        owner,
-        #[cfg(feature = "erlang")]
-        otp: None,
-    })
+    Ok(Prepared { spec, args, incoming, frames, input, owner, erlang: None })
 }
 
 impl Prepared {
@@ -112,16 +102,7 @@ impl Prepared {
 
     /// Connects to the origin unless the connection is standard I/O, and sends the hello.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
-        let Self {
-            spec,
-            args,
-            mut incoming,
-            frames,
-            input,
-            owner,
-            #[cfg(feature = "erlang")]
-            otp,
-        } = self;
+        let Self { spec, args, mut incoming, frames, input, owner, erlang } = self;
         let own_host = if spec.longnames { name::full_host() } else { name::short_host() };
         let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
         let hello = ToOrigin::Hello {
@@ -146,43 +127,29 @@ impl Prepared {
                 debug(&spec, "connected");
                 descriptors::set_aside(write)?
             }
-            #[cfg(feature = "erlang")]
             (Connect::Distribution { origin, cookie, epmd_port }, _) => {
-                let options = crate::distribution::node().name(&*spec.name).cookie(cookie).epmd_port(*epmd_port);
-                let (read, write) = super::tunnel::connect(options, origin)?;
+                let (read, write) = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
                 incoming.fd = read;
                 write
             }
             (Connect::StandardIo, None) => return Err(io::Error::other("cannot redirect standard output")),
         };
         let out = Outgoing::new(out, halt::connection_lost);
-        #[cfg(feature = "erlang")]
-        if let Some(otp) = &otp {
-            otp.join(halt::connection_lost)?;
+        if let Some(erlang) = &erlang {
+            erlang.join(halt::connection_lost)?;
             if matches!(spec.connect, Connect::Tcp { .. }) {
-                incoming.stream = otp.stream();
+                incoming.stream = erlang.stream();
             }
-            out.speak_otp(otp.encoder());
+            erlang.translate(&out);
+        } else {
+            // An Erlang origin expects no hello.
+            out.hold(|queue| queue.extend_from_slice(&hello));
+            out.flush();
         }
-        // An Erlang node expects none.
-        #[cfg(feature = "erlang")]
-        let hello = if otp.is_some() { Vec::new() } else { hello };
-        out.hold(|queue| queue.extend_from_slice(&hello));
-        out.flush();
         debug(&spec, "hello said");
         let name = format!("{}@{host}", spec.name);
         name::give(&name);
-        let node = NodeRuntime {
-            spec,
-            name,
-            args,
-            out,
-            owner,
-            input,
-            started: OnceLock::new(),
-            #[cfg(feature = "erlang")]
-            otp,
-        };
+        let node = NodeRuntime { spec, name, args, out, owner, input, started: OnceLock::new(), erlang };
         Ok((node, incoming))
     }
 }

@@ -26,8 +26,7 @@ pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
 
 /// Runs `function`, and queues its reply. Returns false if the reply must be sent at once, and not with the next one.
 pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Function<'_>, arguments: &[u8]) -> bool {
-    #[cfg(feature = "erlang")]
-    if node.otp.is_some() {
+    if node.erlang.is_some() {
         return super::erlang::run(node, seq, function, arguments);
     }
     let outcome = same_build(node, function).and_then(|()| registry::find(function)).and_then(|found| {

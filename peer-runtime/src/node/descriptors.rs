@@ -79,20 +79,17 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
 }
 
 /// Copies standard error.
-#[cfg(feature = "erlang")]
 pub(super) fn copy_errors() -> io::Result<OwnedFd> {
     set_aside(stdio::stderr())
 }
 
 /// Makes standard input empty.
-#[cfg(feature = "erlang")]
 pub(super) fn empty_input() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
 /// Replaces standard output and standard error by a pipe, and returns its reading end. Before it, returns a copy of the
 /// original standard output, if that carries frames.
-#[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
     let (read, write) = io::pipe()?;

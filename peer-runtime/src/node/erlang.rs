@@ -7,7 +7,11 @@ use std::io;
 use std::sync::Arc;
 
 use super::boot::{self, Prepared};
-use super::{descriptors, halt, input, runtime, tunnel};
+use super::erlang_origin::settings::Settings;
+use super::erlang_origin::{ErlangOrigin, Joins, console};
+use super::runtime::{self, NodeRuntime};
+use super::{descriptors, halt, input, tunnel};
+use crate::api::mailbox::Target;
 use crate::api::owner::PeerEvents;
 use crate::diag::panic;
 use crate::distribution;
@@ -15,9 +19,9 @@ use crate::os::{self, Start};
 use crate::protocol::erlang::packets::Packets;
 use crate::protocol::erlang::wire::Framing;
 use crate::protocol::link::blocking::Incoming;
-use crate::protocol::wire::message::{BootSpec, Connect};
+use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
 use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL};
-use crate::term::Pid;
+use crate::term::{Pid, Term};
 use crate::util::io_thread;
 use crate::util::setting;
 use crate::util::timeouts::{Deadline, LAST_WORDS};
@@ -25,19 +29,11 @@ use crate::util::timeouts::{Deadline, LAST_WORDS};
 mod arguments;
 mod built_in;
 mod call;
-mod cluster;
-mod console;
 mod exception;
-mod settings;
-mod state;
 
 use arguments::Arguments;
-pub(crate) use call::Served;
 pub(super) use call::run;
 pub use exception::raise;
-use settings::Settings;
-use state::Joins;
-pub(super) use state::OtpNode;
 
 /// The variable that says that Erlang has started this process, where that is not seen: behind `ssh` or `docker`.
 const PARENT: &str = "PEER_OTP";
@@ -51,11 +47,36 @@ const STARTER: &str = "erl_child_setup";
 /// assert!(peer::erlang::own_node().is_none());
 /// ```
 pub fn own_node() -> Option<Arc<distribution::Node>> {
-    tunnel::node().or_else(|| runtime::get()?.otp.as_ref()?.cluster.get().cloned())
+    tunnel::node().or_else(|| runtime::get()?.erlang.as_ref()?.cluster.get().cloned())
+}
+
+/// Offers the remote functions to the clusters that this process joins.
+pub(crate) fn offer_functions() {
+    distribution::serve(call::Served);
+}
+
+/// Relays the console to an Erlang origin, until the process ends.
+pub(super) fn relay_console(node: &'static NodeRuntime) {
+    if let Some(erlang) = &node.erlang {
+        erlang.console.relay(&node.out);
+        os::at_exit_with(finish);
+    }
+}
+
+/// Handles a message to a pid, and the reply to an I/O request. Returns false for all other messages.
+pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]) -> bool {
+    match (message, &node.erlang) {
+        (ToPeer::Message { to: Target::Term(Term::Pid(to)), .. }, _) => forward(to, payload),
+        (ToPeer::IoReply, Some(erlang)) => {
+            erlang.console.answered(payload);
+            true
+        }
+        _ => false,
+    }
 }
 
 /// Sends a message of the origin to a process of this node. Returns false if the node is in no cluster.
-pub(super) fn forward(to: &Pid, message: &[u8]) -> bool {
+fn forward(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
     let (to, message) = (to.clone(), message.to_vec());
     io_thread::spawn(async move { node.member().send(&to, message).await });
@@ -64,13 +85,13 @@ pub(super) fn forward(to: &Pid, message: &[u8]) -> bool {
 
 /// Shows what a program has written that ends before it has entered. Runs at its end.
 extern "C" fn show_unentered() {
-    if let Some(otp) = boot::PREPARED.lock().take().and_then(|prepared| prepared.otp) {
-        otp.show_output();
+    if let Some(erlang) = boot::PREPARED.lock().take().and_then(|prepared| prepared.erlang) {
+        erlang.show_output();
     }
 }
 
 /// Prints what the process has written last, and writes a crash dump if it has panicked. Runs when it ends.
-pub(super) extern "C" fn finish(status: c_int, _: *mut c_void) {
+extern "C" fn finish(status: c_int, _: *mut c_void) {
     if status == halt::PANICKED
         && let Some(file) = std::env::var_os(console::DUMP)
     {
@@ -79,15 +100,15 @@ pub(super) extern "C" fn finish(status: c_int, _: *mut c_void) {
         let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {why}\n"));
     }
     if let Some(node) = runtime::get()
-        && let Some(otp) = &node.otp
+        && let Some(erlang) = &node.erlang
     {
-        otp.console.print(&node.out);
+        erlang.console.print(&node.out);
         node.out.finish(&[], Deadline::after(LAST_WORDS));
     }
 }
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
-pub(crate) fn prepare(args: &[OsString], start: &Start, owner: Arc<dyn PeerEvents>) -> Option<Prepared> {
+pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn PeerEvents>) -> Option<Prepared> {
     let found = Arguments::find(args)?;
     if !is_child_of_erlang() {
         return None;
@@ -104,7 +125,7 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: Arc<dyn PeerEvent
             os::set_variable(start, name.as_ref(), value.as_ref());
         }
     }
-    Some(try_prepare(found, settings, owner).unwrap_or_else(|error| boot::fail(&error.to_string())))
+    Some(try_prepare(found, settings, owner()).unwrap_or_else(|error| boot::fail(&error.to_string())))
 }
 
 /// Whether an Erlang node has started this process, directly or by a shell. Other programs may have arguments that look like
@@ -146,8 +167,8 @@ fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEven
     };
     let (name, host) = full_name.as_deref().and_then(|name| name.split_once('@')).unwrap_or(("nonode", "nohost"));
     let (name, host) = (name.to_owned(), Some(host.to_owned()));
-    let otp = OtpNode::new(framing, console, settings, full_name.map(|name| Joins { name, control }), errors)?;
-    let incoming = Incoming { fd: stdin, stream: otp.stream() };
+    let erlang = ErlangOrigin::new(framing, console, settings, full_name.map(|name| Joins { name, control }), errors)?;
+    let incoming = Incoming { fd: stdin, stream: erlang.stream() };
     let spec = BootSpec {
         protocol: PROTOCOL,
         longnames: false,
@@ -164,5 +185,5 @@ fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEven
         debug: false,
         directory: None,
     };
-    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), owner, otp: Some(otp) })
+    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), owner, erlang: Some(erlang) })
 }

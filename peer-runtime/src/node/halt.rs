@@ -83,9 +83,8 @@ pub(super) fn has_main() {
 pub fn halt(status: i32) -> ! {
     os::expect_exit();
     if let Some(node) = runtime::get() {
-        #[cfg(feature = "erlang")]
-        if let Some(otp) = &node.otp {
-            otp.console.print(&node.out);
+        if let Some(erlang) = &node.erlang {
+            erlang.print(&node.out);
         }
         node.out.finish(&message::small(&ToOrigin::Bye), Deadline::after(LAST_WORDS));
     }

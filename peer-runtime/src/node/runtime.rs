@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::sync::{Arc, OnceLock};
 
+use super::erlang_origin::ErlangOrigin;
 use super::input::Feeder;
 use crate::api::codec::Encoding;
 use crate::api::mailbox::Message;
@@ -19,8 +20,7 @@ pub(super) struct NodeRuntime {
     pub(super) input: Feeder,
     pub(super) started: OnceLock<()>,
     /// Set if the origin is a node of Erlang.
-    #[cfg(feature = "erlang")]
-    pub(super) otp: Option<super::erlang::OtpNode>,
+    pub(super) erlang: Option<ErlangOrigin>,
 }
 
 /// Set when the node has entered.
@@ -45,8 +45,7 @@ impl NodeRuntime {
 
     /// The encoding for an origin that runs another executable.
     pub(super) fn names_encoding(&self) -> Encoding {
-        #[cfg(feature = "erlang")]
-        if self.otp.is_some() {
+        if self.erlang.is_some() {
             return Encoding::Term;
         }
         Encoding::MessagePack
@@ -77,9 +76,8 @@ impl NodeRuntime {
     }
 
     pub(super) fn note(&self, text: &str) {
-        #[cfg(feature = "erlang")]
-        if let Some(otp) = &self.otp {
-            otp.console.note(&self.out, text);
+        if let Some(erlang) = &self.erlang {
+            erlang.note(&self.out, text);
             self.out.flush_if_idle();
             return;
         }

@@ -9,10 +9,8 @@ use std::thread;
 use super::boot::{self, Prepared};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
-use super::{barrier, call, descriptors, halt};
+use super::{barrier, call, descriptors, erlang, halt};
 use crate::api::mailbox::Message;
-#[cfg(feature = "erlang")]
-use crate::api::mailbox::Target;
 use crate::api::owner::PeerEvent;
 use crate::diag::panic::{self, PanicOutput};
 use crate::os;
@@ -20,8 +18,6 @@ use crate::protocol::link::blocking::Incoming;
 use crate::protocol::wire::frame::Item;
 use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
 use crate::stacks;
-#[cfg(feature = "erlang")]
-use crate::term::Term;
 use crate::util::threads;
 
 /// Serves a node without main: starts its threads, reports it as started, and never returns.
@@ -53,11 +49,7 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
         // After the standard library's own handlers, if this node runs its main.
         os::announce_crashes(console);
     }
-    #[cfg(feature = "erlang")]
-    if let Some(otp) = &node.otp {
-        otp.console.relay(&node.out);
-        os::at_exit_with(super::erlang::finish);
-    }
+    erlang::relay_console(node);
     let lead = Lead::new(incoming)
         .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
     let lead = Box::leak(Box::new(lead));
@@ -146,8 +138,7 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
 /// Handles a message that is not a call, on the leader's thread.
 fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
     match message {
-        #[cfg(feature = "erlang")]
-        ToPeer::Message { to: Target::Term(Term::Pid(to)), .. } if super::erlang::forward(&to, payload) => {}
+        _ if erlang::intercept(node, &message, payload) => {}
         ToPeer::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             node.owner.event(&node.name, PeerEvent::Message(message));
@@ -176,14 +167,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         ToPeer::Stacks { seq } => call::send_result(node, seq, stacks::copied),
         ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
-        #[cfg(feature = "erlang")]
-        ToPeer::IoReply => {
-            if let Some(otp) = &node.otp {
-                otp.console.answered(payload);
-            }
-        }
-        // A second boot specification has no effect. `serve` runs calls.
-        ToPeer::Boot(_) | ToPeer::Call { .. } | ToPeer::Cast { .. } => {}
+        // A second boot specification and an unrequested reply have no effect. `serve` runs calls.
+        ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Cast { .. } => {}
     }
 }
 

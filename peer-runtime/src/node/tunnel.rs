@@ -33,7 +33,8 @@ pub(super) fn node() -> Option<Arc<distribution::Node>> {
 }
 
 /// Joins the cluster of the process `origin`. Returns the reading and the writing end of the control connection.
-pub(super) fn connect(options: distribution::NodeOptions, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+    let options = distribution::node().name(name).cookie(cookie).epmd_port(epmd_port);
     let Ok(Term::Pid(origin)) = Term::decode(origin) else { return Err(io::Error::other("the origin sent no pid")) };
     let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
     let (member, mut process) = (node.member(), node.process());

@@ -35,10 +35,6 @@ pub(super) fn of_panic(peer: &PeerShared, panic: u64, deadline: Deadline) -> Str
 
 /// Asks where the async functions wait that the peer runs. Returns the name and the place of each.
 pub(crate) fn places(peer: &PeerShared, deadline: Deadline) -> Vec<(String, String)> {
-    #[cfg(feature = "erlang")]
-    if peer.options.is_erlang() {
-        return super::erlang::places(peer, deadline);
-    }
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 

@@ -16,7 +16,6 @@ use tokio::sync::oneshot;
 
 use super::address;
 use super::control::{self, BootWaiter};
-#[cfg(feature = "erlang")]
 use super::erlang;
 use super::handle::{Adopter, Handle, LaunchSpec};
 use super::peer::Peer;
@@ -214,11 +213,9 @@ pub(super) async fn begin(
             request.current_dir.clone_from(&directory);
         }
     }
-    #[cfg(feature = "erlang")]
     let erlang =
         erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
-    #[cfg(feature = "erlang")]
     let spec = erlang.complete(spec);
     // An Erlang node has got more flags.
     let command_line =
@@ -236,7 +233,6 @@ pub(super) async fn begin(
         frame_limit: spec.frame_limit as usize,
         owner: launch_spec.owner.clone(),
         linked: launch_spec.linked,
-        #[cfg(feature = "erlang")]
         erlang,
     });
     let (waiter, result) = match &options.wait_boot {
@@ -287,8 +283,7 @@ async fn spawn(
 ) -> Result<client::Spawned, Error> {
     let program = request.program.display().to_string();
     let option = if options.program.is_some() { "program" } else { "exec" };
-    #[cfg(feature = "erlang")]
-    let option = if options.erlang.is_some() { "erlang" } else { option };
+    let option = if options.is_erlang() { "erlang" } else { option };
     let spawned = match host {
         Some(host) => host.spawn(request, Some(name), options.own_dir).await,
         None => client::spawn(request, Some(name)).await,

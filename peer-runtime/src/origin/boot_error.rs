@@ -20,9 +20,8 @@ pub(super) fn boot_error(
     let has_exec = shared.options.exec.is_some() && !shared.options.is_erlang();
     let phase = match readiness.filter(|_| !shared.is_node() || shared.hello.get().is_some()) {
         Some(readiness) => readiness.phase(),
-        #[cfg(feature = "erlang")]
         None if shared.options.is_erlang()
-            && shared.options.connection == crate::api::options::Connection::Distribution
+            && shared.options.connection.is_distribution()
             && shared.tail().is_empty() =>
         {
             BootPhase::Joining
@@ -31,8 +30,7 @@ pub(super) fn boot_error(
         None if has_exec && shared.tail().contains(launch::FLAG) => BootPhase::Refused,
         None => BootPhase::Hello { has_exec },
     };
-    #[cfg(feature = "erlang")]
-    let phase = shared.erlang.problem.get().map_or(phase, |problem| BootPhase::Erlang(problem.clone()));
+    let phase = shared.erlang.boot_problem().map_or(phase, BootPhase::Erlang);
     let (reason, by_kill, command_line) = (reason.clone(), shared.faults.killed_for(reason), command_line(shared));
     let explanation = shared.explanation(&reason);
     let outdated = cargo::outdated(&shared.command_line);

@@ -132,7 +132,6 @@ impl UntypedCall {
                 backtraces::attach(&self.peer, &mut panic);
                 self.error(ErrorKind::Panic(panic), "")
             }
-            #[cfg(feature = "erlang")]
             CallAnswer::Raised(exception) => self.error(ErrorKind::Raised(exception), ""),
             CallAnswer::Refused(refusal, text) => {
                 let kind = match refusal {

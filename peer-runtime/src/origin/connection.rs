@@ -9,8 +9,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::barrier;
-#[cfg(feature = "erlang")]
-use super::erlang;
 use super::output::Source;
 use super::pending_calls::CallAnswer;
 use super::shared::PeerShared;
@@ -51,7 +49,12 @@ pub(super) struct ConnectionContext {
     pub(super) heard: Arc<AtomicBool>,
     /// Turns true when the process has ended.
     pub(super) ending: watch::Receiver<bool>,
+    /// Set if the peer speaks another dialect.
+    pub(super) intercept: Option<Intercept>,
 }
+
+/// Sees each message and its payload first. Returns whether it has handled them.
+type Intercept = fn(&ConnectionContext, &ToOrigin<'_>, &[u8]) -> bool;
 
 impl ConnectionContext {
     /// Attaches the ends of a peer's pipes, and sends the boot specification, its first frame.
@@ -143,7 +146,6 @@ impl FrameReader {
                 break Some(reason);
             }
             // After the callers are woken: it sends a packet.
-            #[cfg(feature = "erlang")]
             if self.stream.is_delayed() {
                 self.reader.acknowledge();
             }
@@ -217,6 +219,9 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
     }
     let (message, payload) =
         message::decode::<ToOrigin<'_>>(frame).map_err(|problem| Reason::Protocol(problem.to_string()))?;
+    if context.intercept.is_some_and(|intercept| intercept(context, &message, payload)) {
+        return Ok(false);
+    }
     match message {
         ToOrigin::Reply { seq } => shared.answered(seq, CallAnswer::Reply(payload.to_vec())),
         ToOrigin::Panic { seq, panic } => shared.answered(seq, CallAnswer::Panic(panic)),
@@ -224,15 +229,6 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
         ToOrigin::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             shared.event(PeerEvent::Message(message));
-        }
-        #[cfg(feature = "erlang")]
-        ToOrigin::Started { node } if shared.options.erlang.is_some() => {
-            let (context, node) = (context.clone(), node.to_owned());
-            io_thread::spawn(async move {
-                let has_started = erlang::start_applications(&context.shared, node).await;
-                let failed = ConnectionEvent::Ended(Some(Reason::ConnectionClosed));
-                context.report(if has_started { ConnectionEvent::Started } else { failed });
-            });
         }
         ToOrigin::Started { node } => {
             shared.started(node);
@@ -249,10 +245,9 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
             barrier::arrive(shared, id, name, members, timeout)?;
         }
         ToOrigin::Withdraw { id } => barrier::withdraw(shared, id),
-        #[cfg(feature = "erlang")]
-        ToOrigin::Raised { seq, class } => erlang::raised(shared, seq, class, payload),
-        #[cfg(feature = "erlang")]
-        ToOrigin::IoRequest => erlang::io_request(shared, payload),
+        ToOrigin::Raised { .. } | ToOrigin::IoRequest => {
+            return Err(Reason::Protocol("a message that only Erlang nodes send".to_owned()));
+        }
     }
     Ok(false)
 }

@@ -11,7 +11,6 @@ use super::backtraces;
 use super::boot_error::boot_error;
 use super::connection::{ConnectionContext, ConnectionEvent};
 use super::describe::describe;
-#[cfg(feature = "erlang")]
 use super::erlang;
 use super::executable::is_no_node;
 use super::faults::KILLED as KILLED_HERE;
@@ -144,6 +143,7 @@ async fn run(new: New) {
         events: events.clone(),
         heard: Arc::clone(&heard),
         ending,
+        intercept: None,
     };
     // While the peer lives, this sends queued frames, times out calls, and runs heartbeats.
     let upkeep = io_thread::spawn(async move {
@@ -157,11 +157,9 @@ async fn run(new: New) {
     let observed = of_node.map_or(Ok(()), |ready| ready.observe(context.clone(), None, console.take(), &mut tasks));
     let attached = match of_program {
         Some(readiness) => readiness.attach(context, stdin, frames, console, &mut tasks),
-        #[cfg(feature = "erlang")]
-        None if control.shared.options.erlang.is_some() => {
+        None if control.shared.options.is_erlang() => {
             erlang::attach(context, stdin, frames, console, listener, &mut tasks)
         }
-        #[cfg(feature = "erlang")]
         None if matches!(spec.connect, Connect::Distribution { .. }) => {
             erlang::attach_tunnel(context.clone(), &mut tasks)
                 .and_then(|()| context.attach(stdin, None, console, None, &boot, &mut tasks))

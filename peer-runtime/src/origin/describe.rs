@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::address;
 use super::backtraces;
+use super::erlang;
 use super::pending_calls::CallInFlight;
 use super::shared::PeerShared;
 use super::timeline::{Activity, ActivityKind};
@@ -78,7 +79,8 @@ impl Snapshot {
         if !may_run || self.state() != PeerState::Running {
             return Vec::new();
         }
-        backtraces::places(&self.shared, deadline)
+        let places = if self.shared.options.is_erlang() { erlang::places } else { backtraces::places };
+        places(&self.shared, deadline)
     }
 
     /// Asks whether its program has caught its last panic at this place. One that is down has not.

@@ -10,7 +10,6 @@ use crate::util::sanitize;
 use crate::util::timeouts::{Deadline, GONE};
 
 /// Processes that an Erlang node starts for itself. They notice its end by themselves.
-#[cfg(feature = "erlang")]
 const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
 /// Waits until all descendants of the process have ended, and reports the leaked ones. A peer that a signal killed had
@@ -29,8 +28,7 @@ pub(super) async fn reap_descendants(shared: &PeerShared, orderly: bool) {
         if !(alive || orderly || (!in_group && shared.is_node())) {
             continue;
         }
-        #[cfg(feature = "erlang")]
-        if shared.options.erlang.is_some() && HELPERS.iter().any(|helper| command.contains(helper)) {
+        if shared.options.is_erlang() && HELPERS.iter().any(|helper| command.contains(helper)) {
             continue;
         }
         let ancestors: String =

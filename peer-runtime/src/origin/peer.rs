@@ -16,9 +16,7 @@ use super::line_wait::{LinePattern, LineWait};
 use super::output::{Line, LineReader};
 use super::shared::PeerShared;
 use crate::api::barrier::Barrier;
-use crate::api::codec;
-#[cfg(feature = "erlang")]
-use crate::api::codec::Encoding;
+use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::Recipient;
 use crate::api::options::StartOptions;
 use crate::diag::error::Error;
@@ -107,7 +105,6 @@ impl Peer {
         let shared = self.shared();
         let frame = shared.named(function, &args);
         let decode = match shared.names_encoding() {
-            #[cfg(feature = "erlang")]
             Encoding::Term => crate::term::decode,
             _ => codec::from_message_pack,
         };

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot};
 
+use crate::diag::error::Exception;
 use crate::diag::panic::RemotePanic;
 use crate::diag::reason::Reason;
 use crate::protocol::wire::message::Refusal;
@@ -22,8 +23,7 @@ pub(super) const QUESTION: &str = "";
 pub(super) enum CallAnswer {
     Reply(Vec<u8>),
     Panic(RemotePanic),
-    #[cfg(feature = "erlang")]
-    Raised(Box<crate::diag::error::Exception>),
+    Raised(Box<Exception>),
     Refused(Refusal, String),
     TimedOut,
     Down(Reason),
@@ -118,7 +118,6 @@ impl PendingCalls {
     }
 
     /// Whether the origin itself has made this call.
-    #[cfg(feature = "erlang")]
     pub(super) fn is_question(&self, seq: u64) -> bool {
         self.table.lock().pending.get(&seq).is_none_or(|call| &*call.function == QUESTION)
     }

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
+use super::erlang_peer::ErlangPeer;
 use super::shared::PeerShared;
 use super::timeline::ActivityKind;
 use crate::api::codec::{self, Encoding};
@@ -32,35 +33,31 @@ impl PeerShared {
         let text = function.to_string();
         let operation = || format!("call to `{text}`");
         self.check_node(operation)?;
-        #[cfg(feature = "erlang")]
         self.check_names(&function, &operation)?;
         let seq = self.calls.number();
         let encode = |out: &mut Vec<u8>| match self.names_encoding() {
-            #[cfg(feature = "erlang")]
-            Encoding::Term => super::erlang::append_arguments(self, args, out),
+            Encoding::Term => self.erlang.append_arguments(args, out),
             _ => codec::to_message_pack(args, out),
         };
         let frame = self.frame(&ToPeer::Call { seq, function }, &encode, &operation)?;
         Ok((seq, frame))
     }
 
-    #[cfg(feature = "erlang")]
     pub(super) fn cast_named<A: Serialize>(&self, function: Function<'_>, args: &A) -> Result<(), Error> {
         let text = function.to_string();
         let operation = || format!("cast to `{text}`");
         self.check_node(operation)?;
         self.check_names(&function, &operation)?;
-        let encode = |out: &mut Vec<u8>| super::erlang::append_arguments(self, args, out);
+        let encode = |out: &mut Vec<u8>| self.erlang.append_arguments(args, out);
         let frame = self.frame(&ToPeer::Cast { function }, &encode, &operation)?;
         self.send_frame(&frame, operation)
     }
 
     /// Refuses names that are too long for Erlang, whose node would end.
-    #[cfg(feature = "erlang")]
     fn check_names(&self, function: &Function<'_>, operation: &dyn Fn() -> String) -> Result<(), Error> {
         if let Function::Named { module, name, .. } = function
-            && self.options.erlang.is_some()
-            && let Some(problem) = [module, name].into_iter().find_map(|name| crate::term::too_long(name))
+            && self.options.is_erlang()
+            && let Some(problem) = [module, name].into_iter().find_map(|name| ErlangPeer::name_problem(name))
         {
             return Err(self.error(ErrorKind::BadArg, operation(), problem));
         }
@@ -69,8 +66,7 @@ impl PeerShared {
 
     /// The encoding for functions that are called by their names.
     pub(super) fn names_encoding(&self) -> Encoding {
-        #[cfg(feature = "erlang")]
-        if self.options.erlang.is_some() {
+        if self.options.is_erlang() {
             return Encoding::Term;
         }
         Encoding::MessagePack
@@ -88,10 +84,10 @@ impl PeerShared {
     pub(super) fn send<M: Serialize>(&self, to: Target, message: &M) -> Result<(), Error> {
         let operation = format!("message to mailbox `{}`", to.name());
         let encoding = if self.same_build() { Encoding::Postcard } else { self.names_encoding() };
-        #[cfg(feature = "erlang")]
-        let message = super::erlang::message(self, to, encoding, message);
-        #[cfg(not(feature = "erlang"))]
-        let message = Message::new(to, encoding, message);
+        let message = match encoding {
+            Encoding::Term => self.erlang.message(to, message),
+            _ => Message::new(to, encoding, message),
+        };
         let message = message.map_err(|problem| {
             self.error(ErrorKind::Codec, operation, format!("cannot encode the message: {problem}"))
         })?;
@@ -111,10 +107,9 @@ impl PeerShared {
     pub(super) fn feed(&self, bytes: &[u8]) -> Result<(), Error> {
         let operation = || "input".to_owned();
         self.check_fed()?;
-        #[cfg(feature = "erlang")]
-        if self.options.erlang.is_some() {
+        if self.options.is_erlang() {
             self.check_running(operation)?;
-            self.erlang.io.feed(bytes);
+            self.erlang.feed(bytes);
             return Ok(());
         }
         if !self.is_node() {
@@ -127,10 +122,9 @@ impl PeerShared {
     pub(super) fn feed_end(&self) -> Result<(), Error> {
         self.check_fed()?;
         let operation = || "end of input".to_owned();
-        #[cfg(feature = "erlang")]
-        if self.options.erlang.is_some() {
+        if self.options.is_erlang() {
             self.check_running(operation)?;
-            self.erlang.io.end();
+            self.erlang.end_input();
             return Ok(());
         }
         if !self.is_node() {

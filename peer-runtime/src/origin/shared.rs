@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::crash_site::CrashSite;
+use super::erlang_peer::ErlangPeer;
 use super::faults::Faults;
 use super::output::{LineReader, Output, Source};
 use super::pending_calls::{CallAnswer, PendingCalls};
@@ -97,8 +98,7 @@ pub(crate) struct PeerShared {
     /// Set if the peer did not stop gracefully.
     failed_stop: OnceLock<Arc<UnexpectedExit>>,
     pub(super) crash_site: CrashSite,
-    #[cfg(feature = "erlang")]
-    pub(super) erlang: super::erlang::ErlangNode,
+    pub(super) erlang: ErlangPeer,
     ends: mpsc::UnboundedSender<End>,
 }
 
@@ -113,8 +113,7 @@ pub(super) struct Parts {
     pub(super) frame_limit: usize,
     pub(super) owner: Arc<dyn Owner>,
     pub(super) linked: bool,
-    #[cfg(feature = "erlang")]
-    pub(super) erlang: super::erlang::ErlangNode,
+    pub(super) erlang: ErlangPeer,
 }
 
 impl PeerShared {
@@ -152,7 +151,6 @@ impl PeerShared {
             exit: OnceLock::new(),
             failed_stop: OnceLock::new(),
             crash_site: CrashSite::default(),
-            #[cfg(feature = "erlang")]
             erlang: parts.erlang,
             ends,
         };
@@ -314,7 +312,6 @@ impl PeerShared {
         if let Some(error) = self.process.keeper_error() {
             return Some(format!("the keeper failed: {error}"));
         }
-        #[cfg(feature = "erlang")]
         if let Some(slogan) = self.erlang.slogan() {
             return Some(slogan);
         }
@@ -328,8 +325,7 @@ impl PeerShared {
     }
 
     pub(super) fn close(&self, reason: &Reason) {
-        #[cfg(feature = "erlang")]
-        self.erlang.io.end();
+        self.erlang.end_input();
         self.outbox.close();
         for (function, since) in self.calls.close(reason) {
             self.history.add(ActivityKind::Call, function, since);
@@ -393,7 +389,6 @@ impl PeerShared {
         let is_exiting =
             self.process.is_exiting() || self.is_crashing() || self.is_link_in_doubt.load(Ordering::Acquire);
         // Its crash dump takes a while.
-        #[cfg(feature = "erlang")]
         let is_exiting = is_exiting || self.erlang.dumps();
         if is_exiting {
             self.exiting_since.get_or_init(Instant::now);

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-#[cfg(feature = "erlang")]
+#[cfg_attr(not(feature = "erlang"), path = "launch/erlang/none.rs")]
 pub(crate) mod erlang;
 #[cfg(feature = "hosts")]
 mod host;
@@ -40,7 +40,6 @@ pub(crate) const RELEASES: &str = "peer-releases";
 
 /// The process to spawn for `options`. Fails if `post_process_args` returned invalid arguments.
 pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
-    #[cfg(feature = "erlang")]
     if let Some(erlang) = &options.erlang {
         return erlang::request(erlang, options);
     }

@@ -9,5 +9,4 @@ pub(crate) mod outbox;
 mod pending;
 pub(crate) mod reader;
 pub(crate) mod tcp;
-#[cfg(feature = "erlang")]
 mod tcp_owner;

@@ -9,6 +9,7 @@
 //! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`, `Message`, `Note`, `Pong`,
 //! `Bye`, `Arrive`, `Withdraw`.
 
+pub(crate) mod dialect;
 pub(crate) mod first_edition;
 pub(crate) mod frame;
 pub(super) mod item;

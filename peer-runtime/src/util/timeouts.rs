@@ -83,13 +83,10 @@ pub(crate) const ACCEPT_AGAIN: Duration = Duration::from_millis(10);
 /// In a halting node: until all queued messages are sent.
 pub(crate) const LAST_WORDS: Duration = Duration::from_secs(2);
 /// Erlang distribution: until EPMD has answered a request.
-#[cfg(feature = "erlang")]
 pub(crate) const EPMD: Duration = Duration::from_secs(5);
 /// Erlang distribution: how long a connected node may be silent, within a quarter. OTP's `net_ticktime`.
-#[cfg(feature = "erlang")]
 const TICKTIME: Duration = Duration::from_secs(60);
 /// The shortest `net_ticktime` that OTP takes.
-#[cfg(feature = "erlang")]
 pub(crate) const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
 /// Between two heartbeats, on connections that can be half-open.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -216,7 +213,6 @@ pub(crate) fn heartbeat() -> Duration {
 }
 
 /// The default `net_ticktime`: [`TICKTIME`], unless a debugger may hold a node.
-#[cfg(feature = "erlang")]
 pub(crate) fn ticktime() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
 }

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use serde::{Deserialize, Serialize};
 
 use crate::api::codec::Encoding;
+use crate::term::Term;
 
 /// The number of the root scope's mailboxes, in every process.
 pub(crate) const ROOT: u64 = 0;
@@ -17,53 +18,13 @@ pub(crate) enum Target {
     /// One mailbox, in any process.
     Address { home: u128, table: u64, name: String },
     /// A process of an Erlang node: a pid, or its name and that of its node.
-    #[cfg(feature = "erlang")]
-    Term(crate::term::Term),
-}
-
-/// The mailboxes that have a pid. Its number is their position.
-#[cfg(feature = "erlang")]
-static PIDS: crate::util::mutex::Mutex<Vec<Target>> = crate::util::mutex::Mutex::new(Vec::new());
-
-#[cfg(feature = "erlang")]
-impl Target {
-    /// The recipient that an Erlang node names by this term.
-    pub(crate) fn of(term: crate::term::Term) -> Self {
-        match &term {
-            crate::term::Term::Pid(pid) if pid.creation == 0 => {
-                PIDS.lock().get(pid.id as usize).cloned().unwrap_or(Self::Term(term))
-            }
-            _ => Self::Term(term),
-        }
-    }
-}
-
-#[cfg(feature = "erlang")]
-impl<T> Address<T> {
-    /// A pid for this mailbox, to which Erlang code can send. A node that is not distributed sends to it by way of its
-    /// group leader: `group_leader() ! {message, Pid, Message}`.
-    ///
-    /// ```
-    /// let inbox = peer::mailbox::<peer::erlang::Term>("inbox");
-    /// assert_eq!(inbox.address().pid(), inbox.address().pid());
-    /// ```
-    pub fn pid(&self) -> crate::term::Pid {
-        let target = self.target();
-        let mut pids = PIDS.lock();
-        let at = pids.iter().position(|known| *known == target).unwrap_or_else(|| {
-            pids.push(target);
-            pids.len() - 1
-        });
-        let id = u32::try_from(at).unwrap_or(u32::MAX);
-        crate::term::Pid { node: crate::term::Atom::new("nonode@nohost"), id, serial: 0, creation: 0 }
-    }
+    Term(Term),
 }
 
 impl Target {
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::Name(name) | Self::Address { name, .. } => name,
-            #[cfg(feature = "erlang")]
             Self::Term(_) => "a process of Erlang",
         }
     }
@@ -92,14 +53,6 @@ impl From<&str> for Recipient {
 impl From<String> for Recipient {
     fn from(name: String) -> Self {
         Self(Target::Name(name))
-    }
-}
-
-/// A process of an Erlang node.
-#[cfg(feature = "erlang")]
-impl From<crate::term::Pid> for Recipient {
-    fn from(pid: crate::term::Pid) -> Self {
-        Self(Target::Term(crate::term::Term::Pid(pid)))
     }
 }
 

@@ -38,6 +38,12 @@ pub enum Connection {
     Distribution,
 }
 
+impl Connection {
+    pub(crate) fn is_distribution(self) -> bool {
+        !matches!(self, Self::StandardIo | Self::Tcp(_) | Self::TcpAt(..))
+    }
+}
+
 /// What happens when a peer goes down by itself, and so closes the control connection.
 ///
 /// Mirrors OTP's `peer_down`. It also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does not fail

@@ -46,7 +46,6 @@ impl StartOptions {
                 "set `exec`, too: the name of the program; for a release of OTP, set `erlang`",
             );
         }
-        #[cfg(feature = "erlang")]
         self.verify_erlang()?;
         self.verify_launcher()?;
         self.verify_program()?;
@@ -108,7 +107,6 @@ impl StartOptions {
             self.connection = Connection::StandardIo;
             return Ok(self);
         }
-        #[cfg(feature = "erlang")]
         if let (Some(erlang), Some(release)) = (&mut self.erlang, &self.release) {
             erlang.select(release)?;
         }
@@ -140,21 +138,8 @@ impl StartOptions {
         Err(Error::bad_option(format!("option `{option}` has no effect if `{launcher}` starts the node")).hint(hint))
     }
 
-    #[cfg(feature = "erlang")]
     fn verify_erlang(&self) -> Result<(), Error> {
-        let Some(erlang) = &self.erlang else {
-            return match self.connection {
-                Connection::Distribution
-                    if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() =>
-                {
-                    refuse("connection", "Distribution", "it reaches only nodes on this machine")
-                }
-                Connection::Distribution if self.host.is_some() => {
-                    refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`")
-                }
-                _ => Ok(()),
-            };
-        };
+        let Some(erlang) = &self.erlang else { return self.verify_distribution() };
         let others = [
             ("release", self.exec.is_some() && self.release.is_some(), "`exec` selects the installation"),
             ("program", self.program.is_some(), "remove one of them"),
@@ -163,6 +148,20 @@ impl StartOptions {
         ];
         if let Some((option, _, problem)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
             return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {problem}"));
+        }
+        Ok(())
+    }
+
+    /// Checks a Rust node whose control connection is distribution.
+    fn verify_distribution(&self) -> Result<(), Error> {
+        if !self.connection.is_distribution() {
+            return Ok(());
+        }
+        if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() {
+            return refuse("connection", "Distribution", "it reaches only nodes on this machine");
+        }
+        if self.host.is_some() {
+            return refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`");
         }
         Ok(())
     }

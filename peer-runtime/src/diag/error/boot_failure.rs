@@ -57,10 +57,8 @@ pub(crate) enum BootPhase {
         advice: Option<String>,
     },
     /// A node of Erlang had booted, but could not start for this reason.
-    #[cfg(feature = "erlang")]
     Erlang(String),
     /// A node of Erlang had printed nothing, and had not connected by distribution.
-    #[cfg(feature = "erlang")]
     Joining,
 }
 
@@ -162,7 +160,6 @@ impl BootFailure {
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
                 "its main must call `started()` on the value that `enter_booting()` returned"
             }
-            #[cfg(feature = "erlang")]
             (BootPhase::Joining, Reason::Exited(1)) => {
                 "Erlang exits without a message if it needs more than 5s to connect to its origin; if the machine is \
                 busy, give tests that start several nodes a `weight`"
@@ -199,7 +196,6 @@ impl fmt::Display for BootFailure {
         };
         match (phase, reason) {
             (BootPhase::Ready { problem: Some(problem), .. }, _) => f.write_str(problem)?,
-            #[cfg(feature = "erlang")]
             (BootPhase::Erlang(problem), _) => f.write_str(problem)?,
             (BootPhase::Ready { waited_for, last, .. }, Reason::BootTimeout) => {
                 write!(f, "{what} was not ready within {timeout}: waited for {waited_for}")?;

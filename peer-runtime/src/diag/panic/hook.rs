@@ -65,7 +65,6 @@ pub(crate) fn when_and_where(message: &str) -> Option<(SystemTime, String)> {
 }
 
 /// The place and the message of the last panic.
-#[cfg(feature = "erlang")]
 pub(crate) fn last() -> Option<String> {
     RECORDS.lock().back().map(|record| format!("panicked at {}: {}", record.location, record.message))
 }

@@ -4,8 +4,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 use super::exception::{self, Raised, refused};
-use super::settings::full_name;
 use crate::distribution;
+use crate::node::erlang_origin::cluster;
+use crate::node::erlang_origin::settings::full_name;
 use crate::node::halt;
 use crate::node::runtime::NodeRuntime;
 use crate::protocol::wire::message::{Function, Refusal};
@@ -132,28 +133,28 @@ pub(super) fn built_in(
 }
 
 fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
-    node.otp.as_ref()?.cluster.get()
+    node.erlang.as_ref()?.cluster.get()
 }
 
 /// Makes the node a part of a cluster after its start.
 fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
-    let Some(otp) = node.otp.as_ref().filter(|otp| otp.cluster.get().is_none()) else {
+    let Some(erlang) = node.erlang.as_ref().filter(|erlang| erlang.cluster.get().is_none()) else {
         return Err("it is distributed already".to_owned());
     };
-    let joined = super::cluster::join(&full_name(name, is_long, None)?, &otp.settings)?;
+    let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
     // Two calls at once would have used the same name, so one of them has failed.
-    let _ = otp.cluster.set(joined);
+    let _ = erlang.cluster.set(joined);
     Ok(pid)
 }
 
 fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
-    let Some(otp) = &node.otp else { return atom("ok") };
+    let Some(erlang) = &node.erlang else { return atom("ok") };
     // What the node has printed itself comes first.
-    otp.console.print(&node.out);
+    erlang.console.print(&node.out);
     let request =
         vec![atom("put_chars"), atom("unicode"), atom("io_lib"), atom("format"), Term::List(vec![format, values])];
-    let answer = otp.console.request(&node.out, &Term::Tuple(request));
+    let answer = erlang.console.request(&node.out, &Term::Tuple(request));
     node.out.flush();
     let answer = threads::block_on(answer).unwrap_or_default();
     Term::decode(&answer).unwrap_or_else(|_| atom("ok"))

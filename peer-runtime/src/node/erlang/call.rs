@@ -33,9 +33,9 @@ pub(in crate::node) fn run(
     arguments: &[u8],
 ) -> bool {
     call(Some(node), function, arguments, move |outcome| {
-        if let Some(otp) = &node.otp {
+        if let Some(erlang) = &node.erlang {
             // What the function has printed comes before its result.
-            otp.console.print(&node.out);
+            erlang.console.print(&node.out);
         }
         let Some(seq) = seq else { return };
         let length = outcome.as_ref().map_or_else(|(_, exception)| exception.len(), Vec::len);
@@ -52,7 +52,7 @@ pub(in crate::node) fn run(
 }
 
 /// The functions of this executable, for other nodes of an Erlang cluster.
-pub(crate) struct Served;
+pub(super) struct Served;
 
 impl Functions for Served {
     fn run(&self, invocation: Invocation, done: Done) {
@@ -64,10 +64,10 @@ impl Functions for Served {
             let _entered = runtime.enter();
             let Invocation { module, function, arguments, .. } = invocation;
             let function = Function::Named { module: module.as_str(), name: function.as_str(), signature: "" };
-            let node = runtime::get().filter(|node| node.otp.is_some());
+            let node = runtime::get().filter(|node| node.erlang.is_some());
             call(node, &function, &arguments, move |outcome| {
-                if let Some((node, otp)) = node.and_then(|node| Some((node, node.otp.as_ref()?))) {
-                    otp.console.print(&node.out);
+                if let Some((node, erlang)) = node.and_then(|node| Some((node, node.erlang.as_ref()?))) {
+                    erlang.console.print(&node.out);
                     node.out.flush_if_idle();
                 }
                 done.send(match outcome {

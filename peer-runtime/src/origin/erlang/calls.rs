@@ -16,7 +16,7 @@ use crate::util::timeouts::Deadline;
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
 /// Starts the applications of a node that has booted. Then the node counts as started. Returns false if one fails.
-pub(in crate::origin) async fn start_applications(shared: &PeerShared, node: String) -> bool {
+pub(super) async fn start_applications(shared: &PeerShared, node: String) -> bool {
     // Set once: a node starts once.
     let _ = shared.erlang.node.set(node);
     match applications(shared).await {
@@ -131,7 +131,7 @@ fn invalid(problem: &str) -> Exception {
 }
 
 /// Answers a call whose function raised an exception, with the text that the node itself shows for it.
-pub(in crate::origin) fn raised(shared: &Arc<PeerShared>, seq: u64, class: &str, payload: &[u8]) {
+pub(super) fn raised(shared: &Arc<PeerShared>, seq: u64, class: &str, payload: &[u8]) {
     // The process of the call was killed. This reason has no stack.
     let was_killed = class == "crash";
     let class = Class::of(class);

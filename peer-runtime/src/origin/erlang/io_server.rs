@@ -25,7 +25,7 @@ fn error(reason: &'static str) -> Term {
 }
 
 /// Serves a request: two terms that identify it, and the request itself.
-pub(in crate::origin) fn request(shared: &Arc<PeerShared>, payload: &[u8]) {
+pub(super) fn request(shared: &Arc<PeerShared>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
         return shared.note("dropped an invalid I/O request of the node");

@@ -71,10 +71,11 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let hosts =
         HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
-    let stays = options.exec.is_some() || options.program.is_some() || options.detached == Some(false);
-    #[cfg(feature = "erlang")]
-    let stays =
-        stays || options.erlang.is_some() || options.connection == crate::api::options::Connection::Distribution;
+    let stays = options.exec.is_some()
+        || options.program.is_some()
+        || options.detached == Some(false)
+        || options.is_erlang()
+        || options.connection.is_distribution();
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
     if moves && !hosts.is_empty() {
         // Under nextest, each test is a process. They must not all begin with the same host.

@@ -5,6 +5,7 @@
 
 use crate::api::codec::Encoding;
 use crate::api::mailbox::Target;
+use crate::protocol::wire::dialect::Encode;
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin, ToPeer};
 use crate::term::reader::{Problem, Reader, Token};
@@ -22,9 +23,12 @@ pub(crate) struct Encoder {
     pub(crate) translate: fn(&[u8], &mut Vec<u8>),
 }
 
-impl Encoder {
-    /// Translates whole frames of this crate.
-    pub(crate) fn encode(self, mut frames: &[u8]) -> Vec<u8> {
+impl Encode for Encoder {
+    fn is_half_duplex(&self) -> bool {
+        self.framing == Framing::Length
+    }
+
+    fn encode(&self, mut frames: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(frames.len() + 64);
         let mut term = Vec::new();
         while let Some((frame, rest)) = frame::split(frames) {

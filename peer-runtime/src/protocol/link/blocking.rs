@@ -4,12 +4,13 @@
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
-use std::sync::MutexGuard;
+use std::sync::{MutexGuard, OnceLock};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::SockRef;
 
+use crate::protocol::wire::dialect::Encode;
 use crate::protocol::wire::frame::{Item, Stream};
 use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
@@ -42,7 +43,6 @@ impl Incoming {
     /// Acknowledges messages that have no reply, if the other end holds back its next message until then. A reply
     /// acknowledges its call by itself.
     pub(crate) fn acknowledge(&self) {
-        #[cfg(feature = "erlang")]
         if self.stream.is_delayed() {
             acknowledge(&self.fd);
         }
@@ -65,7 +65,6 @@ impl Incoming {
 
 /// Acknowledges what a TCP connection has received. Erlang holds back its next message until then, and the kernel would wait
 /// 40 ms. The setting lasts for one read.
-#[cfg(feature = "erlang")]
 pub(crate) fn acknowledge(socket: &OwnedFd) {
     // Fails if the connection has ended, which the next read reports.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
@@ -80,9 +79,8 @@ pub(crate) struct Outgoing {
     idle: Condvar,
     /// Called when the connection is lost.
     lost: fn() -> !,
-    /// Set if the origin speaks OTP's dialect.
-    #[cfg(feature = "erlang")]
-    otp: std::sync::OnceLock<crate::protocol::erlang::wire::Encoder>,
+    /// Set if the origin speaks another dialect.
+    dialect: OnceLock<Box<dyn Encode>>,
 }
 
 #[derive(Debug, Default)]
@@ -97,21 +95,13 @@ struct SendQueue {
 
 impl Outgoing {
     pub(crate) fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
-        Self {
-            fd,
-            lost,
-            state: Mutex::default(),
-            idle: Condvar::new(),
-            #[cfg(feature = "erlang")]
-            otp: std::sync::OnceLock::new(),
-        }
+        Self { fd, lost, state: Mutex::default(), idle: Condvar::new(), dialect: OnceLock::new() }
     }
 
     /// Translates everything from here on.
-    #[cfg(feature = "erlang")]
-    pub(crate) fn speak_otp(&self, encoder: crate::protocol::erlang::wire::Encoder) {
+    pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
         // Called once, before anything is sent.
-        let _ = self.otp.set(encoder);
+        let _ = self.dialect.set(Box::new(encoder));
     }
 
     /// Queues what `write` appends; the next [`flush`](Self::flush) sends it. Returns false if the queue is too long to
@@ -146,19 +136,15 @@ impl Outgoing {
 
     /// Does what [`flush_if_idle`](Self::flush_if_idle) does, for the thread that has to read next.
     pub(crate) fn flush_before_read(&'static self) {
-        #[cfg(feature = "erlang")]
-        if let Some(encoder) =
-            self.otp.get().filter(|encoder| encoder.framing == crate::protocol::erlang::wire::Framing::Length)
-        {
-            return self.flush_without_blocking(*encoder);
+        if let Some(encoder) = self.dialect.get().filter(|encoder| encoder.is_half_duplex()) {
+            return self.flush_without_blocking(&**encoder);
         }
         self.flush_if_idle();
     }
 
     /// Leaves to a new thread what the socket does not take at once. OTP's origin does not read while its own write
     /// blocks, so both sides would wait for ever.
-    #[cfg(feature = "erlang")]
-    fn flush_without_blocking(&'static self, encoder: crate::protocol::erlang::wire::Encoder) {
+    fn flush_without_blocking(&'static self, encoder: &dyn Encode) {
         let mut state = self.state.lock();
         if state.sending || state.finished || state.queue.is_empty() {
             return;
@@ -255,8 +241,7 @@ impl Outgoing {
 
     /// Writes all bytes. After an error the connection is lost: the origin cannot read anything after half a frame.
     fn write_all(&self, bytes: &[u8]) {
-        #[cfg(feature = "erlang")]
-        if let Some(encoder) = self.otp.get() {
+        if let Some(encoder) = self.dialect.get() {
             return self.write_bytes(&encoder.encode(bytes));
         }
         self.write_bytes(bytes);

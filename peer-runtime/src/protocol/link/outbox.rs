@@ -4,7 +4,7 @@
 use std::io;
 use std::net::Shutdown;
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use socket2::SockRef;
 use tokio::io::Interest;
@@ -12,6 +12,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::Notify;
 
 use crate::os;
+use crate::protocol::wire::dialect::Encode;
 use crate::util::mutex::Mutex;
 
 /// How many frames senders write themselves until something arrives from the peer. The I/O thread writes further
@@ -26,9 +27,8 @@ pub(crate) struct Outbox {
     state: Mutex<OutboxState>,
     /// Notified when [`Outbox::drive`] has something to do.
     left: Notify,
-    /// Set if the peer speaks OTP's dialect.
-    #[cfg(feature = "erlang")]
-    otp: std::sync::OnceLock<crate::protocol::erlang::wire::Encoder>,
+    /// Set if the peer speaks another dialect.
+    dialect: OnceLock<Box<dyn Encode>>,
 }
 
 #[derive(Debug, Default)]
@@ -87,16 +87,14 @@ impl Outbox {
     }
 
     /// Translates all frames from here on.
-    #[cfg(feature = "erlang")]
-    pub(crate) fn speak_otp(&self, encoder: crate::protocol::erlang::wire::Encoder) {
+    pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
         // Called once, before anything is sent.
-        let _ = self.otp.set(encoder);
+        let _ = self.dialect.set(Box::new(encoder));
     }
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(crate) fn send(&self, frame: &[u8]) -> bool {
-        #[cfg(feature = "erlang")]
-        if let Some(encoder) = self.otp.get() {
+        if let Some(encoder) = self.dialect.get() {
             return self.send_bytes(&encoder.encode(frame));
         }
         self.send_bytes(frame)

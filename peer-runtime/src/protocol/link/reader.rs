@@ -48,7 +48,6 @@ impl Reader {
     }
 
     /// Acknowledges what has been read, as [`blocking::acknowledge`](super::blocking::acknowledge) does.
-    #[cfg(feature = "erlang")]
     pub(crate) fn acknowledge(&self) {
         super::blocking::acknowledge(self.fd.get_ref());
     }

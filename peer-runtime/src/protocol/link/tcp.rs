@@ -44,14 +44,12 @@ pub(crate) struct Caller {
 }
 
 impl Listener {
-    /// Listens on the port of `connection`; `None` for standard input and output. Call it on the I/O thread.
+    /// Listens on the port of `connection`; `None` if it is not TCP. Call it on the I/O thread.
     pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
         let address = match connection {
-            Connection::StandardIo => return Ok(None),
-            #[cfg(feature = "erlang")]
-            Connection::Distribution => return Ok(None),
             Connection::Tcp(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
             Connection::TcpAt(ip, port) => SocketAddr::new(ip, port),
+            _ => return Ok(None),
         };
         let socket = TcpListener::bind(address)?;
         SockRef::from(&socket).listen(QUEUE)?;
@@ -101,7 +99,6 @@ impl Listener {
 
     /// Waits for the first connection from the process `pid` or one below it, and returns both of its ends. Others are
     /// refused.
-    #[cfg(feature = "erlang")]
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
         loop {
             let socket = self.arrival().await?;

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use crate::api::codec::{self, Encoding};
 use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
+use crate::term;
 
 /// A function that can be called with the arguments `A`. `M` distinguishes sync and async functions, and the kinds of
 /// their results.
@@ -198,8 +199,7 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
     let arguments = match request.encoding {
         Encoding::Postcard => A::read(&mut bytes).and_then(|arguments| codec::whole(arguments, bytes)),
         Encoding::MessagePack => codec::from_message_pack(bytes),
-        #[cfg(feature = "erlang")]
-        Encoding::Term => crate::term::decode(bytes),
+        Encoding::Term => term::decode(bytes),
     };
     arguments.map_err(|problem| (Refusal::BadArg, problem))
 }
@@ -209,8 +209,7 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
     let encoded = match encoding {
         Encoding::Postcard => codec::put(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
-        #[cfg(feature = "erlang")]
-        Encoding::Term => codec::to_term(&result, &mut out),
+        Encoding::Term => term::append_owned(&result, &mut out),
     };
     match encoded {
         Ok(()) => Ok(out),

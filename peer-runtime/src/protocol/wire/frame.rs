@@ -1,6 +1,7 @@
 //! Frames: splits bytes into frames and console text, and encodes frames.
 
 use super::MAGIC;
+use super::dialect::Decode;
 pub(crate) use super::item::{Item, TooLong};
 
 /// The size of the length before each frame, in bytes.
@@ -18,9 +19,8 @@ pub(crate) struct Stream {
     end: usize,
     carries: Carries,
     limit: usize,
-    /// Set if the other end speaks OTP's dialect.
-    #[cfg(feature = "erlang")]
-    otp: Option<Box<crate::protocol::erlang::wire::Decoder>>,
+    /// Set if the other end speaks another dialect.
+    dialect: Option<Box<dyn Decode>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,22 +35,13 @@ enum Carries {
 impl Stream {
     /// A stream that carries console text until [`MAGIC`].
     pub(crate) fn text(limit: usize) -> Self {
-        Self {
-            buffer: vec![0; room(limit)],
-            start: 0,
-            end: 0,
-            carries: Carries::TextThenFrames,
-            limit,
-            #[cfg(feature = "erlang")]
-            otp: None,
-        }
+        Self { buffer: vec![0; room(limit)], start: 0, end: 0, carries: Carries::TextThenFrames, limit, dialect: None }
     }
 
-    /// A stream in OTP's dialect.
-    #[cfg(feature = "erlang")]
-    pub(crate) fn otp(decoder: crate::protocol::erlang::wire::Decoder, limit: usize) -> Self {
+    /// A stream in another dialect.
+    pub(crate) fn translated(decoder: impl Decode + 'static, limit: usize) -> Self {
         let carries = if decoder.has_text() { Carries::Text } else { Carries::Frames };
-        Self { otp: Some(Box::new(decoder)), carries, ..Self::text(limit) }
+        Self { dialect: Some(Box::new(decoder)), carries, ..Self::text(limit) }
     }
 
     /// A stream that carries frames from its first byte on.
@@ -108,9 +99,8 @@ impl Stream {
 
     /// The next item that has arrived completely.
     pub(crate) fn next(&mut self) -> Result<Option<Item<'_>>, TooLong> {
-        #[cfg(feature = "erlang")]
-        if self.otp.is_some() {
-            return self.next_of_otp();
+        if self.dialect.is_some() {
+            return self.next_translated();
         }
         if self.carries != Carries::Frames
             && let Some((start, end)) = self.text_range()
@@ -127,14 +117,12 @@ impl Stream {
     }
 
     /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does over TCP.
-    #[cfg(feature = "erlang")]
     pub(crate) fn is_delayed(&self) -> bool {
-        self.otp.is_some() && self.carries == Carries::Frames
+        self.dialect.is_some() && self.carries == Carries::Frames
     }
 
-    #[cfg(feature = "erlang")]
-    fn next_of_otp(&mut self) -> Result<Option<Item<'_>>, TooLong> {
-        let Some(decoder) = &mut self.otp else { return Ok(None) };
+    fn next_translated(&mut self) -> Result<Option<Item<'_>>, TooLong> {
+        let Some(decoder) = &mut self.dialect else { return Ok(None) };
         let (used, item) = decoder.next(&self.buffer[self.start..self.end], self.limit)?;
         self.start += used;
         Ok(item)
@@ -142,8 +130,7 @@ impl Stream {
 
     /// Whether [`next`](Self::next) has used all bytes that have arrived.
     pub(crate) fn is_empty(&self) -> bool {
-        #[cfg(feature = "erlang")]
-        if self.otp.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
+        if self.dialect.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
             return false;
         }
         self.start == self.end
@@ -204,7 +191,6 @@ fn room(limit: usize) -> usize {
 }
 
 /// Splits the first frame from others that follow it.
-#[cfg(feature = "erlang")]
 pub(crate) fn split(frames: &[u8]) -> Option<(&[u8], &[u8])> {
     let (prefix, rest) = frames.split_first_chunk::<PREFIX>()?;
     rest.split_at_checked(u32::from_be_bytes(*prefix) as usize)

@@ -53,7 +53,6 @@ pub(crate) enum Connect {
     /// By TCP, at the first address that answers. `heartbeat` is set if the connection can be half-open.
     Tcp { addresses: Vec<SocketAddr>, heartbeat: bool },
     /// By distribution, to the process with this encoded pid.
-    #[cfg(feature = "erlang")]
     Distribution { origin: Vec<u8>, cookie: String, epmd_port: u16 },
 }
 
@@ -124,7 +123,6 @@ pub(crate) enum ToPeer<'a> {
     /// Asks for the stacks of all threads, which the payload of the reply has.
     Stacks { seq: u64 },
     /// The answer to an I/O request of a node of Erlang: two terms that identify the request, and the reply.
-    #[cfg(feature = "erlang")]
     IoReply,
 }
 
@@ -165,10 +163,8 @@ pub(crate) enum ToOrigin<'a> {
     /// Withdraws the arrival with this number.
     Withdraw { id: u64 },
     /// A function of Erlang raised an exception; the payload is its reason and its stack.
-    #[cfg(feature = "erlang")]
     Raised { seq: u64, class: &'a str },
     /// An I/O request of a node of Erlang: two terms that identify it, and the request.
-    #[cfg(feature = "erlang")]
     IoRequest,
 }
 

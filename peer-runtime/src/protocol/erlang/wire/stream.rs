@@ -1,5 +1,6 @@
 //! How the terms of OTP's `peer` module lie in a stream: each behind its length, or as special characters among text.
 
+use crate::protocol::wire::dialect::Decode;
 use crate::protocol::wire::item::{Item, TooLong};
 use crate::term::reader::Problem;
 use crate::term::tag;
@@ -78,6 +79,27 @@ const HEAD: usize = 1024;
 /// How many wrong beginnings of a term are tried. Each costs as much as its length.
 const TRIES: usize = 16;
 
+impl Decode for Decoder {
+    fn has_text(&self) -> bool {
+        self.framing == Framing::Characters
+    }
+
+    fn is_empty(&self) -> bool {
+        self.start == self.halves.len()
+    }
+
+    fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
+        match self.framing {
+            Framing::Length => {
+                let skipped = self.skipped.min(bytes.len());
+                self.skipped -= skipped;
+                self.next_by_length(&bytes[skipped..], limit).map(|(used, item)| (skipped + used, item))
+            }
+            Framing::Characters => Ok(self.next_by_characters(bytes, limit)),
+        }
+    }
+}
+
 impl Decoder {
     pub(crate) fn new(framing: Framing, translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>) -> Self {
         Self {
@@ -95,27 +117,6 @@ impl Decoder {
     /// Makes it skip terms beyond the limit, without storing them.
     pub(crate) fn substituting(self, substitute: Substitute) -> Self {
         Self { substitute: Some(substitute), ..self }
-    }
-
-    /// Whether there is text among the terms.
-    pub(crate) fn has_text(&self) -> bool {
-        self.framing == Framing::Characters
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.start == self.halves.len()
-    }
-
-    /// Takes the next item from `bytes`. Returns how many bytes it has used.
-    pub(crate) fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
-        match self.framing {
-            Framing::Length => {
-                let skipped = self.skipped.min(bytes.len());
-                self.skipped -= skipped;
-                self.next_by_length(&bytes[skipped..], limit).map(|(used, item)| (skipped + used, item))
-            }
-            Framing::Characters => Ok(self.next_by_characters(bytes, limit)),
-        }
     }
 
     fn next_by_length<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {

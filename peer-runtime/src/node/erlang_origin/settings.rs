@@ -19,7 +19,7 @@ use crate::util::timeouts::SHORTEST_TICKTIME;
 
 const COOKIE_FILE: &str = ".erlang.cookie";
 
-pub(super) struct Settings {
+pub(in crate::node) struct Settings {
     /// In the order in which `erl` reads them.
     flags: Vec<Flag>,
     /// The flags of the command line alone.
@@ -28,18 +28,18 @@ pub(super) struct Settings {
 
 impl Settings {
     /// Adds the flags of variables and argument files to those of the command line.
-    pub(super) fn read(given: Vec<Flag>) -> Result<Self, String> {
+    pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, String> {
         let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
         let [before, after, last] = flags::VARIABLES.map(variable);
         Ok(Self { flags: flags::expand([before?, given.clone(), after?, last?].concat())?, given })
     }
 
     /// The values of each occurrence of a flag.
-    pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &[String]> {
+    pub(in crate::node) fn all(&self, name: &str) -> impl Iterator<Item = &[String]> {
         self.flags.iter().filter(move |flag| flag.name == name).map(|flag| &flag.values[..])
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(in crate::node) fn has(&self, name: &str) -> bool {
         self.all(name).next().is_some()
     }
 
@@ -54,7 +54,7 @@ impl Settings {
     }
 
     /// The full name of the node, if it starts distributed. `origin` is the name of its origin, if that is known.
-    pub(super) fn name(&self, origin: Option<&str>) -> Result<Option<String>, String> {
+    pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, String> {
         let flag = self.given.iter().chain(&self.flags).find(|flag| matches!(&*flag.name, "-sname" | "-name"));
         match flag {
             Some(Flag { name: flag, values }) if self.value("start_distribution")? != Some(false) => {
@@ -65,7 +65,7 @@ impl Settings {
     }
 
     /// The options with which the node joins its cluster.
-    pub(super) fn options(&self, name: &str) -> Result<NodeOptions, String> {
+    pub(in crate::node) fn options(&self, name: &str) -> Result<NodeOptions, String> {
         for (flag, only) in [("-proto_dist", "inet_tcp"), ("-epmd_module", "erl_epmd"), ("epmd_module", "erl_epmd")] {
             if let Some(other) = self.value::<String>(flag)?.filter(|value| value != only) {
                 return Err(format!("a Rust node does not support `{flag} {other}`, only `{only}`"));
@@ -120,7 +120,7 @@ impl FromStr for Interface {
 }
 
 /// Completes a name with the host of this machine.
-pub(super) fn full_name(name: &str, is_long: bool, origin: Option<&str>) -> Result<String, String> {
+pub(in crate::node) fn full_name(name: &str, is_long: bool, origin: Option<&str>) -> Result<String, String> {
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
     let host = match host {
         _ if name == "undefined" => return Err("a Rust node cannot have the dynamic name `undefined`".to_owned()),

@@ -5,21 +5,26 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
-use super::cluster;
-use super::console::Console;
-use super::settings::Settings;
 use crate::distribution;
 use crate::protocol::erlang::wire::{Decoder, Encoder, Framing, read_to_peer, write_to_origin};
+use crate::protocol::link::blocking::Outgoing;
 use crate::protocol::wire::FRAME_LIMIT;
 use crate::protocol::wire::frame::Stream;
 use crate::term::Pid;
 use crate::util::mutex::Mutex;
 
-pub(in crate::node) struct OtpNode {
+pub(super) mod cluster;
+pub(super) mod console;
+pub(super) mod settings;
+
+use console::Console;
+use settings::Settings;
+
+pub(super) struct ErlangOrigin {
     framing: Framing,
-    pub(in crate::node) console: Console,
+    pub(super) console: Console,
     /// Set if it is a part of a cluster.
-    pub(in crate::node) cluster: OnceLock<Arc<distribution::Node>>,
+    pub(super) cluster: OnceLock<Arc<distribution::Node>>,
     pub(super) settings: Settings,
     joins: Mutex<Option<Joins>>,
     /// The original standard error, for what cannot reach the console.
@@ -33,7 +38,7 @@ pub(super) struct Joins {
     pub(super) control: Option<(Pid, UnixStream)>,
 }
 
-impl OtpNode {
+impl ErlangOrigin {
     /// `console` is the reading end of the node's own output.
     pub(super) fn new(
         framing: Framing,
@@ -46,17 +51,27 @@ impl OtpNode {
         Ok(Self { framing, console, cluster: OnceLock::new(), settings, joins: Mutex::new(joins), errors })
     }
 
-    pub(in crate::node) fn encoder(&self) -> Encoder {
-        Encoder { framing: self.framing, translate: write_to_origin }
+    /// Makes `out` speak the dialect of the origin.
+    pub(super) fn translate(&self, out: &Outgoing) {
+        out.translate(Encoder { framing: self.framing, translate: write_to_origin });
+    }
+
+    /// Queues what the process has printed.
+    pub(super) fn print(&self, out: &Outgoing) {
+        self.console.print(out);
+    }
+
+    pub(super) fn note(&self, out: &Outgoing, text: &str) {
+        self.console.note(out, text);
     }
 
     /// The stream of what the origin sends.
-    pub(in crate::node) fn stream(&self) -> Stream {
-        Stream::otp(Decoder::new(self.framing, read_to_peer), FRAME_LIMIT)
+    pub(super) fn stream(&self) -> Stream {
+        Stream::translated(Decoder::new(self.framing, read_to_peer), FRAME_LIMIT)
     }
 
     /// Joins its cluster, if it has one. Calls `lost` when distribution carries the control connection and loses it.
-    pub(in crate::node) fn join(&self, lost: fn() -> !) -> io::Result<()> {
+    pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
         let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
         let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why))?;
         if let Some((origin, socket)) = control {

@@ -22,7 +22,7 @@ use crate::util::threads;
 use crate::util::timeouts::{CALL, Deadline};
 
 /// The variable with the path of the crash dump, which Common Test adds to the log of the test.
-pub(super) const DUMP: &str = "ERL_CRASH_DUMP";
+pub(in crate::node) const DUMP: &str = "ERL_CRASH_DUMP";
 
 /// The most bytes in one request.
 const CHUNK: usize = 16 << 10;
@@ -44,7 +44,7 @@ struct Output {
 }
 
 impl Console {
-    pub(super) fn new(pipe: OwnedFd) -> io::Result<Self> {
+    pub(in crate::node) fn new(pipe: OwnedFd) -> io::Result<Self> {
         rustix::io::ioctl_fionbio(&pipe, true)?;
         // Lives as long as the process: the handler of a crash reads it, too.
         let pipe: &'static OwnedFd = Box::leak(Box::new(pipe));
@@ -111,7 +111,7 @@ impl Console {
     }
 
     /// Takes what has been written, without printing it.
-    pub(super) fn taken(&self) -> String {
+    pub(in crate::node) fn taken(&self) -> String {
         let (output, mut text, mut buffer) = (self.output.lock(), Vec::new(), [0; CHUNK]);
         for _ in 0..PIPE / CHUNK {
             let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else { break };
@@ -121,7 +121,7 @@ impl Console {
     }
 
     /// Sends an I/O request. The answer is an encoded term.
-    pub(super) fn request(&self, out: &Outgoing, request: &Term) -> oneshot::Receiver<Vec<u8>> {
+    pub(in crate::node) fn request(&self, out: &Outgoing, request: &Term) -> oneshot::Receiver<Vec<u8>> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, receiver) = oneshot::channel();
         self.waiting.lock().insert(number, answer);

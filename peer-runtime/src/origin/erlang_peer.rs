@@ -6,36 +6,41 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
+use serde::Serialize;
 use tokio::sync::Notify;
 
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Message, Target};
 use crate::distribution::{Member, Process, encoded};
 use crate::protocol::wire::message::{BootSpec, Connect};
-use crate::term::{Atom, Term};
+use crate::term::{self, Atom, NoneAsNil, Term};
 use crate::util::mutex::Mutex;
 
 /// What the origin keeps for such a node.
 #[derive(Debug, Default)]
-pub(in crate::origin) struct ErlangNode {
-    pub(in crate::origin) io: IoServer,
+pub(super) struct ErlangPeer {
+    pub(super) io: IoServer,
     /// Its name for itself: `nonode@nohost` if it is not distributed.
     pub(super) node: OnceLock<String>,
     /// The applications that the boot of its release starts.
     pub(super) booted: Vec<Atom>,
+    /// Whether `None` is sent as `nil`.
+    pub(super) is_none_nil: bool,
     /// Why the node could not start.
-    pub(in crate::origin) problem: OnceLock<String>,
+    pub(super) problem: OnceLock<String>,
     /// The process of this one that controls it over distribution, until it is attached.
     pub(super) control: Mutex<Option<(Member, Process)>>,
     /// Where it writes its crash dump.
-    pub(in crate::origin) dump: Option<PathBuf>,
+    pub(super) dump: Option<PathBuf>,
 }
 
-impl ErlangNode {
+impl ErlangPeer {
     pub(super) fn take_control(&self) -> Option<(Member, Process)> {
         self.control.lock().take()
     }
 
     /// Makes a Rust node connect by distribution, if that is its control connection.
-    pub(in crate::origin) fn complete(&self, spec: BootSpec) -> BootSpec {
+    pub(super) fn complete(&self, spec: BootSpec) -> BootSpec {
         let Some((member, process)) = &*self.control.lock() else { return spec };
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
         let connect =
@@ -44,13 +49,53 @@ impl ErlangNode {
         BootSpec { connect, host: Some("localhost".to_owned()), ..spec }
     }
 
+    pub(super) fn boot_problem(&self) -> Option<String> {
+        self.problem.get().cloned()
+    }
+
+    /// Why Erlang cannot take this name of a module or a function.
+    pub(super) fn name_problem(name: &str) -> Option<String> {
+        term::too_long(name)
+    }
+
+    pub(super) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+        if self.is_none_nil { term::append_arguments(&NoneAsNil(args), out) } else { term::append_arguments(args, out) }
+    }
+
+    /// Encodes a message as a term.
+    pub(super) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, String> {
+        let to = match to {
+            Target::Name(name) => self.process(&name),
+            to => to,
+        };
+        if self.is_none_nil {
+            Message::new(to, Encoding::Term, &NoneAsNil(content))
+        } else {
+            Message::new(to, Encoding::Term, content)
+        }
+    }
+
+    /// The process with this name in the node. Unlike a message to the name alone, one to this pair never fails there.
+    fn process(&self, name: &str) -> Target {
+        let node = self.node.get().map_or("nonode@nohost", String::as_str);
+        Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))
+    }
+
+    pub(super) fn feed(&self, bytes: &[u8]) {
+        self.io.feed(bytes);
+    }
+
+    pub(super) fn end_input(&self) {
+        self.io.end();
+    }
+
     /// Whether it has begun its crash dump.
-    pub(in crate::origin) fn dumps(&self) -> bool {
+    pub(super) fn dumps(&self) -> bool {
         self.dump.as_ref().is_some_and(|dump| dump.exists())
     }
 
     /// The first line of its crash dump that says why it crashed.
-    pub(in crate::origin) fn slogan(&self) -> Option<String> {
+    pub(super) fn slogan(&self) -> Option<String> {
         let path = self.dump.as_ref()?;
         let dump = std::fs::File::open(path).ok()?;
         let lines = io::BufRead::lines(io::BufReader::new(dump)).map_while(Result::ok).take(10);
@@ -61,7 +106,7 @@ impl ErlangNode {
 
 /// The state of a node's console.
 #[derive(Debug, Default)]
-pub(in crate::origin) struct IoServer {
+pub(super) struct IoServer {
     /// Held while a request prints, so that all output stays in order.
     pub(super) printing: tokio::sync::Mutex<()>,
     pub(super) input: Mutex<FedInput>,
@@ -80,7 +125,7 @@ pub(super) struct FedInput {
 }
 
 impl IoServer {
-    pub(in crate::origin) fn feed(&self, bytes: &[u8]) {
+    fn feed(&self, bytes: &[u8]) {
         let mut input = self.input.lock();
         let all = [&input.partial[..], bytes].concat();
         let (text, partial) = match std::str::from_utf8(&all) {
@@ -92,7 +137,7 @@ impl IoServer {
         self.fed.notify_waiters();
     }
 
-    pub(in crate::origin) fn end(&self) {
+    fn end(&self) {
         self.input.lock().has_ended = true;
         self.fed.notify_waiters();
     }

@@ -14,12 +14,12 @@ use crate::util::threads;
 use crate::util::timeouts::{CALL, Deadline};
 
 /// Joins the cluster of the origin.
-pub(super) fn join(name: &str, settings: &Settings) -> Result<Arc<distribution::Node>, String> {
+pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distribution::Node>, String> {
     threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(|error| error.to_string())
 }
 
 /// Carries the control connection between this node and the process `origin`. Calls `lost` when one of them ends.
-pub(super) fn carry(node: Arc<distribution::Node>, origin: Pid, socket: UnixStream, lost: fn() -> !) {
+pub(in crate::node) fn carry(node: Arc<distribution::Node>, origin: Pid, socket: UnixStream, lost: fn() -> !) {
     io_thread::spawn(async move {
         // Without the origin, nothing needs this node.
         let _ = relay(&node, &origin, socket).await;

@@ -1,0 +1,20 @@
+//! Without the feature `erlang`, the option `erlang` is never set.
+
+use std::fmt;
+
+use crate::diag::error::Error;
+
+#[derive(Clone)]
+pub enum Erlang {}
+
+impl Erlang {
+    pub(super) fn select(&mut self, _: &str) -> Result<(), Error> {
+        match *self {}
+    }
+}
+
+impl fmt::Display for Erlang {
+    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {}
+    }
+}

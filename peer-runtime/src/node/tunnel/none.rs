@@ -1,0 +1,8 @@
+//! Without the feature `erlang`, a node refuses distribution as its control connection.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+pub(super) fn connect(_: &str, _: &str, _: u16, _: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+    Err(io::Error::other("`Connection::Distribution` needs the feature `erlang` on both sides: add it to this program"))
+}

@@ -1,0 +1,65 @@
+//! What precedes the spawn of an Erlang node, and of a Rust node that joins a cluster.
+
+use super::{distribution, setup};
+use crate::api::options::Connection;
+use crate::diag::error::Error;
+use crate::origin::erlang_peer::ErlangPeer;
+use crate::origin::handle::LaunchSpec;
+use crate::process::client::SpawnRequest;
+use crate::process::launch;
+use crate::protocol::link::tcp::Listener;
+use crate::util::mutex::Mutex;
+
+/// Finds the cluster of a node, and completes the command line of an Erlang node.
+pub(in crate::origin) async fn prepare(
+    launch_spec: &LaunchSpec,
+    listener: Option<&Listener>,
+    request: &mut SpawnRequest,
+) -> Result<ErlangPeer, Error> {
+    let LaunchSpec { name, options, .. } = launch_spec;
+    let is_control = options.connection == Connection::Distribution;
+    let erlang = options.erlang.as_ref();
+    let is_here = launch::erlang::launcher(options).is_none();
+    let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
+    let is_distributed = is_control || cookie.is_some() || erlang.is_some_and(|erlang| erlang.is_distributed);
+    let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
+    let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
+        None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),
+        member => member,
+    };
+    if (is_distributed || member.is_some())
+        && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
+    {
+        let problem = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
+        return Err(Error::option("name", name, problem));
+    }
+    let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
+    let Some(erlang) = erlang else {
+        return Ok(ErlangPeer { control: Mutex::new(control), ..ErlangPeer::default() });
+    };
+    let is_none_nil = erlang.is_none_nil;
+    if !is_here {
+        if is_distributed {
+            setup::name_elsewhere(request, name, options);
+        }
+        return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
+    }
+    let directory = launch_spec.owner.make_dir(name)?;
+    // That of an earlier process stays.
+    let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
+    let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();
+    launch::erlang::dump_to(request, &dump);
+    if let Some(listener) = listener {
+        launch::erlang::dial(request, &listener.addresses);
+    }
+    if let Some((_, process)) = &control {
+        launch::erlang::add_flags(request, ["-origin", &distribution::origin(process.pid())]);
+    }
+    let invalid = |problem| Error::option("erlang", erlang, problem);
+    let mut setup = setup::Setup { name, options, directory: &directory, request };
+    let booted = setup.add_code(erlang).await.map_err(invalid)?;
+    if let Some(member) = member {
+        setup.join(&member).await.map_err(invalid)?;
+    }
+    Ok(ErlangPeer { dump: Some(dump), booted, is_none_nil, control: Mutex::new(control), ..ErlangPeer::default() })
+}

@@ -1,0 +1,44 @@
+//! Without the feature `erlang`, the origin keeps no Erlang state.
+
+use serde::Serialize;
+
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Message, Target};
+use crate::protocol::wire::message::BootSpec;
+use crate::term;
+
+pub(super) struct ErlangPeer;
+
+impl ErlangPeer {
+    pub(super) fn complete(&self, spec: BootSpec) -> BootSpec {
+        spec
+    }
+
+    pub(super) fn boot_problem(&self) -> Option<String> {
+        None
+    }
+
+    pub(super) fn name_problem(_: &str) -> Option<String> {
+        None
+    }
+
+    pub(super) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+        term::append(args, out)
+    }
+
+    pub(super) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, String> {
+        Message::new(to, Encoding::Term, content)
+    }
+
+    pub(super) fn feed(&self, _: &[u8]) {}
+
+    pub(super) fn end_input(&self) {}
+
+    pub(super) fn dumps(&self) -> bool {
+        false
+    }
+
+    pub(super) fn slogan(&self) -> Option<String> {
+        None
+    }
+}

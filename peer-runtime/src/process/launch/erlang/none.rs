@@ -1,0 +1,9 @@
+//! Without the feature `erlang`, no Erlang node is launched.
+
+use crate::api::options::{Erlang, StartOptions};
+use crate::diag::error::Error;
+use crate::process::client::SpawnRequest;
+
+pub(super) fn request(erlang: &Erlang, _: &StartOptions) -> Result<SpawnRequest, Error> {
+    match *erlang {}
+}
