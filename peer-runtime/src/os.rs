@@ -1,5 +1,11 @@
-//! The operating-system boundary, and the only unsafe code.
+//! The operating-system boundary: the only unsafe code, and the only code that uses more than POSIX.
+//!
+//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one. Both build on `unix`,
+//! `processes` and `image`. The last two have the only files for macOS.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+
+mod image;
+pub(crate) mod processes;
 
 mod unix;
 pub(crate) use unix::*;
@@ -8,5 +14,9 @@ pub(crate) use unix::*;
 mod linux;
 #[cfg(linux_backend)]
 pub(crate) use linux::*;
+#[cfg(not(linux_backend))]
+mod portable;
+#[cfg(not(linux_backend))]
+pub(crate) use portable::*;
 
 pub(crate) mod tree;

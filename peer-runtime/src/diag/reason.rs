@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::os;
+
 /// Why a peer is down. Only the first reason is kept.
 ///
 /// Mirrors the reason in OTP's `{down, Reason}`.
@@ -45,7 +47,7 @@ pub enum Reason {
 impl Reason {
     /// Whether the processor trapped. No request to stop, and no end of another node, excuses that.
     pub(crate) fn is_trap(&self) -> bool {
-        matches!(self, Self::Killed(libc::SIGSEGV | libc::SIGBUS | libc::SIGILL | libc::SIGFPE))
+        matches!(self, Self::Killed(signal) if os::is_trap(*signal))
     }
 
     /// The reason and its explanation, which may be a place such as `at src/kv.rs:7:5`.
@@ -64,7 +66,7 @@ impl fmt::Display for Reason {
             Self::Stopped => f.write_str("stopped by its origin"),
             Self::ScopeEnded => f.write_str("its test or group ended"),
             Self::Exited(status) => write!(f, "exit status {status}"),
-            Self::Killed(signal) => match usize::try_from(signal - 1).ok().and_then(|at| SIGNALS.get(at)) {
+            Self::Killed(signal) => match os::signal_name(*signal) {
                 Some(name) => write!(f, "killed by signal {signal} (SIG{name})"),
                 None => write!(f, "killed by signal {signal}"),
             },
@@ -79,10 +81,3 @@ impl fmt::Display for Reason {
         }
     }
 }
-
-/// The names of the signals from 1 on, without `SIG`, on Linux.
-const SIGNALS: [&str; 31] = [
-    "HUP", "INT", "QUIT", "ILL", "TRAP", "ABRT", "BUS", "FPE", "KILL", "USR1", "SEGV", "USR2", "PIPE", "ALRM", "TERM",
-    "STKFLT", "CHLD", "CONT", "STOP", "TSTP", "TTIN", "TTOU", "URG", "XCPU", "XFSZ", "VTALRM", "PROF", "WINCH", "IO",
-    "PWR", "SYS",
-];

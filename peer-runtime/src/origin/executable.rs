@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::shared::PeerShared;
+use crate::os::processes;
 use crate::process::launch::MAIN;
 use crate::util::timeouts::Deadline;
 
@@ -33,13 +34,12 @@ pub(super) async fn is_no_node(shared: &PeerShared) {
 
 /// Whether the process executes `program` itself, and not its interpreter.
 fn runs(pid: u32, program: &Path) -> bool {
-    let words = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    words.split(|byte| *byte == 0).next() == Some(program.as_os_str().as_encoded_bytes())
+    processes::arguments(pid).first().is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
 }
 
 /// Whether the executable of a process contains `text`.
 fn contains(pid: u32, text: &[u8]) -> io::Result<bool> {
-    let mut file = File::open(format!("/proc/{pid}/exe"))?;
+    let mut file = File::open(processes::executable(pid))?;
     let mut block = Vec::with_capacity(BLOCK + text.len());
     loop {
         // The end of the last block may be the beginning of the text.

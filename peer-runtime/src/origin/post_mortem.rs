@@ -9,6 +9,7 @@ use crate::stacks;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, NAMES};
 
+const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
 const CLOSED: &str = "the process ran on; a server that closes descriptors that it did not open, or calls `exec`, must start as a `program`";
 const UNHANDLED: &str =
@@ -30,7 +31,7 @@ pub(super) async fn examine(shared: &PeerShared, reason: &Reason, is_watched: bo
         (_, Reason::ConnectionClosed, Some(exec)) if is_rust_node && exec.launcher().is_none() => {
             site.set_explanation(CLOSED)
         }
-        (_, Reason::Killed(libc::SIGSEGV), None) if is_rust_node && is_watched => site.set_explanation(UNHANDLED),
+        (_, &SEGFAULT, None) if is_rust_node && is_watched => site.set_explanation(UNHANDLED),
         _ => {}
     }
 }

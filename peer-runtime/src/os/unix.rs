@@ -1,19 +1,27 @@
-//! What every back end shares.
+//! What both back ends share.
 
 mod addresses;
+mod build_id;
+mod children;
 pub(crate) mod crash_notice;
+mod descriptors;
 pub(crate) mod elf;
 mod exit;
 pub(crate) mod loader;
 pub(crate) mod process_tag;
 pub(crate) mod secure_dir;
+mod signals;
 mod start;
 #[cfg(feature = "harness")]
 mod terminate;
 mod waker;
 
 pub(crate) use addresses::{addresses, interfaces};
-pub(crate) use exit::{at_exit, at_exit_with, exit_now, ignore_sigpipe, watch};
+pub(crate) use build_id::build_id;
+pub(crate) use children::{Exit, SpawnPlan, Step, next_ended};
+pub(crate) use descriptors::{SEND_QUIETLY, watch};
+pub(crate) use exit::{at_exit, exit_now};
+pub(crate) use signals::{dumps_core, handles, ignore_sigpipe, is_trap, signal_name};
 pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};
 #[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

@@ -4,16 +4,14 @@
 //! a peer starts stays below it. When the origin ends, for whatever reason, the keeper ends everything below itself.
 
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{PidfdFlags, Signal};
+use rustix::process::Signal;
 
 use crate::diag::panic;
 use crate::os::tree;
-use crate::os::{self, Start};
+use crate::os::{self, Orphans, ProcessHandle, Start};
 use crate::protocol::wire::keeper::{FromKeeper, ProcessRequest, ToKeeper};
 use crate::util::timeouts::UNLIMITED;
 
@@ -52,15 +50,12 @@ fn begin(start: &Start) -> io::Result<()> {
     let signals = os::block_signals(start).map_err(with("signalfd"))?;
     // An interrupt at the origin's terminal must not end this process.
     rustix::process::setsid().map_err(io::Error::from).map_err(with("setsid"))?;
-    let own = rustix::process::getpid();
-    rustix::process::set_child_subreaper(Some(own)).map_err(io::Error::from).map_err(with("set_child_subreaper"))?;
-    let Some(origin) = rustix::process::getppid() else { return Ok(()) };
-    let origin_fd = rustix::process::pidfd_open(origin, PidfdFlags::empty()).map_err(io::Error::from);
-    let origin_fd = origin_fd.map_err(with("pidfd_open"))?;
+    let orphans = Orphans::adopt()?;
+    let origin = std::os::unix::process::parent_id();
+    let handle = ProcessHandle::open(origin).map_err(with(ProcessHandle::FACILITY))?;
     let nice = raise_priority().map_err(with("getpriority"))?;
-    let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, nice);
-    let origin = origin.as_raw_nonzero().get().unsigned_abs();
-    let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &origin_fd, origin)));
+    let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice);
+    let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
     if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
         // Fails if the origin has ended.
         let _ = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() });
@@ -74,15 +69,14 @@ fn begin(start: &Start) -> io::Result<()> {
 /// A process that keeps forking takes many shares of the processors. The keeper needs enough of them to end it.
 fn raise_priority() -> io::Result<i32> {
     let before = rustix::process::getpriority_process(None)?;
-    // With autogroups, each session has one share, and this sets its weight. Often fails for lack of permission.
-    let _ = std::fs::write("/proc/self/autogroup", MOST_URGENT.to_string());
-    // Without autogroups, each thread has a share. May fail in the same way.
+    os::set_session_priority(MOST_URGENT);
+    // Often fails for lack of permission.
     let _ = rustix::process::setpriority_process(None, MOST_URGENT);
     Ok(before)
 }
 
-fn run(supervisor: &mut Supervisor, origin_fd: &OwnedFd, origin: u32) -> io::Result<()> {
-    let mut runner: Option<OwnedFd> = None;
+fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::Result<()> {
+    let mut runner: Option<ProcessHandle> = None;
     let mut runner_gone: Option<Instant> = None;
     let mut is_interrupted = false;
     loop {
@@ -90,21 +84,20 @@ fn run(supervisor: &mut Supervisor, origin_fd: &OwnedFd, origin: u32) -> io::Res
         let left = runner_gone.map_or(UNLIMITED, |at| grace.saturating_sub(at.elapsed()));
         let limit = supervisor.poll_children()?.min(left);
         let (socket, signals) = supervisor.awaited();
-        let readable = |fd| PollFd::from_borrowed_fd(fd, PollFlags::IN);
-        let mut polls = vec![socket, readable(origin_fd.as_fd()), signals];
-        polls.extend(runner.as_ref().map(|runner| readable(runner.as_fd())));
-        let ready = wait(polls, limit)?;
+        let watched: Vec<_> = std::iter::once(handle).chain(&runner).collect();
+        let ready = ProcessHandle::poll(&watched, vec![socket, signals], limit);
+        let ready = ready.map_err(|error| io::Error::other(format!("poll: {error}")))?;
         if ready.get(3) == Some(&true) {
             runner = None;
             runner_gone = Some(Instant::now());
         }
-        if ready[1] {
+        if ready[2] {
             return Ok(());
         }
         if !ready[0] {
             // Kills the origin only if no request is left to read: one may report an interrupt, which extends the time.
             if left.is_zero() {
-                return kill(origin_fd);
+                return handle.signal(Signal::KILL);
             }
             continue;
         }
@@ -119,7 +112,7 @@ fn run(supervisor: &mut Supervisor, origin_fd: &OwnedFd, origin: u32) -> io::Res
                 ToKeeper::Keep { origin: pid, runner: Some(pid_of_runner) } if pid == origin => {
                     runner = open_runner(pid_of_runner, origin);
                     if runner.is_none() {
-                        return kill(origin_fd);
+                        return handle.signal(Signal::KILL);
                     }
                 }
                 // The origin is not the parent of this process.
@@ -139,21 +132,7 @@ fn run(supervisor: &mut Supervisor, origin_fd: &OwnedFd, origin: u32) -> io::Res
 }
 
 /// Opens the runner above the origin, if the origin is still its child.
-fn open_runner(runner: u32, origin: u32) -> Option<OwnedFd> {
-    let fd = rustix::process::pidfd_open(tree::pid(runner).ok()?, PidfdFlags::empty()).ok()?;
-    (tree::Seen::read(origin)?.parent == runner).then_some(fd)
-}
-
-fn kill(origin_fd: &OwnedFd) -> io::Result<()> {
-    Ok(rustix::process::pidfd_send_signal(origin_fd, Signal::KILL)?)
-}
-
-/// Waits until a descriptor is ready, at most for `limit`. Returns which descriptors are ready.
-fn wait(mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
-    // A duration that is too long for the clock is no limit.
-    let limit = Timespec::try_from(limit).ok();
-    match poll(&mut polls, limit.as_ref()) {
-        Ok(_) | Err(rustix::io::Errno::INTR) => Ok(polls.iter().map(|fd| !fd.revents().is_empty()).collect()),
-        Err(error) => Err(io::Error::other(format!("poll: {error}"))),
-    }
+fn open_runner(runner: u32, origin: u32) -> Option<ProcessHandle> {
+    let handle = ProcessHandle::open(runner).ok()?;
+    (tree::Seen::read(origin)?.parent == runner).then_some(handle)
 }

@@ -1,10 +1,8 @@
 //! Port leases: a port belongs to one scope of one process on this machine until the scope ends.
 
-use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::os::unix::net::UnixListener;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -14,6 +12,7 @@ use rand::rngs::SysRng;
 use socket2::{Domain, Socket, Type};
 
 use crate::diag::error::{Error, ErrorKind};
+use crate::os::{self, NameLease};
 use crate::util::mutex::Mutex;
 use crate::util::name;
 
@@ -29,11 +28,9 @@ const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
 
 /// The leases of one scope; `None` after they were returned.
 ///
-/// An abstract Unix socket with the port in its name holds a lease. Taking it is atomic, all users of the same network
-/// namespace see it, and it ends with its process. The port itself is not bound, so that a node can bind it, also after
-/// a restart.
+/// A lease is a name with the port in it. The port itself is not bound, so that a node can bind it, also after a restart.
 #[derive(Debug)]
-pub(crate) struct Ports(Mutex<Option<Vec<UnixListener>>>);
+pub(crate) struct Ports(Mutex<Option<Vec<NameLease>>>);
 
 impl Default for Ports {
     fn default() -> Self {
@@ -60,13 +57,13 @@ impl Ports {
 /// Leases the next free port.
 ///
 /// The process starts at a random port and goes through all of them, so that a retried test gets other ports.
-fn lease() -> Result<(u16, UnixListener), Error> {
+fn lease() -> Result<(u16, NameLease), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
     let ports = ports();
     for _ in 0..ports.len() {
         let port = ports[turn.fetch_add(1, Ordering::Relaxed) % ports.len()];
-        match name::hold(format!("peer-port/{port}").as_bytes()) {
+        match NameLease::take(format!("peer-port/{port}").as_bytes()) {
             Ok(held) if is_free(port).map_err(|error| failed(&error))? => return Ok((port, held)),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
@@ -88,7 +85,7 @@ fn failed(error: &io::Error) -> Error {
 /// Checks without `SO_REUSEADDR`, since not every server sets it: a port with connections in TIME_WAIT is not free.
 fn is_free(port: u16) -> io::Result<bool> {
     // A process that another thread spawns would keep a bound UDP socket until its `exec`, and block the server.
-    let kinds: &[Type] = match is_listed_for_udp(port) {
+    let kinds: &[Type] = match os::is_listed_for_udp(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
         Err(_) => &[Type::STREAM, Type::DGRAM],
@@ -109,14 +106,6 @@ fn is_free(port: u16) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Whether the kernel lists a UDP socket with this local port.
-fn is_listed_for_udp(port: u16) -> io::Result<bool> {
-    // A machine without IPv6 lacks the second table.
-    let tables = fs::read_to_string("/proc/net/udp")? + &fs::read_to_string("/proc/net/udp6").unwrap_or_default();
-    let port = format!(":{port:04X}");
-    Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
-}
-
 fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
     if address.is_ipv6() {
@@ -133,14 +122,7 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
 /// first, as redis does, refuse the ports above that range.
 fn ports() -> &'static [u16] {
     static PORTS: OnceLock<Vec<u16>> = OnceLock::new();
-    PORTS.get_or_init(|| {
-        // Without `/proc` these are the kernel's defaults.
-        let read = |name: &str| fs::read_to_string(format!("/proc/sys/net/ipv4/{name}")).unwrap_or_default();
-        select(
-            &ephemeral(&read("ip_local_port_range")).unwrap_or(EPHEMERAL),
-            &reserved(&read("ip_local_reserved_ports")),
-        )
-    })
+    PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))
 }
 
 fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> Vec<u16> {
@@ -155,21 +137,6 @@ fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> 
     [high, fixed, all].into_iter().find(|ports| !ports.is_empty()).unwrap_or_default()
 }
 
-/// Parses a range of ports: two numbers, with white space between them.
-fn ephemeral(text: &str) -> Option<RangeInclusive<u16>> {
-    let (first, last) = text.trim().split_once(char::is_whitespace)?;
-    Some(first.parse().ok()?..=last.trim().parse().ok()?)
-}
-
-/// Parses the ports that the administrator reserved: `8080,9000-9010`.
-fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
-    let range = |text: &str| {
-        let (first, last) = text.split_once('-').unwrap_or((text, text));
-        Some(first.parse().ok()?..=last.parse().ok()?)
-    };
-    text.trim().split(',').filter_map(range).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::{TcpListener, UdpSocket};
@@ -178,14 +145,24 @@ mod tests {
 
     #[test]
     fn the_best_ports_are_selected() {
-        let ports = select(&ephemeral("32768\t60999\n").unwrap(), &reserved("20000,61000-61009\n"));
+        let ports = select(&EPHEMERAL, &[20_000..=20_000, 61_000..=61_009]);
         assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 - 1));
         assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
-        let ports = select(&(10_240..=60_999), &reserved("61000-61009"));
+        let ports = select(&(10_240..=60_999), &[61_000..=61_009]);
         assert!(ports.contains(&LOWEST) && !ports.contains(&61_009) && ports.contains(&61_010));
         assert_eq!(select(&(LOWEST..=u16::MAX), &[]), (UNPRIVILEGED..LOWEST).collect::<Vec<_>>());
         assert_eq!(select(&(UNPRIVILEGED..=u16::MAX), &[]).len(), 64_512);
-        assert_eq!((ephemeral(""), reserved("\n").len()), (None, 0));
+    }
+
+    #[test]
+    fn a_name_is_leased_once_and_can_be_taken_again() {
+        for name in [name::random_name("held"), name::random_name(&*"x".repeat(240))] {
+            let name = name::socket_name(&name);
+            let held = NameLease::take(&name).unwrap();
+            assert_eq!(NameLease::take(&name).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            drop(held);
+            NameLease::take(&name).unwrap();
+        }
     }
 
     #[test]

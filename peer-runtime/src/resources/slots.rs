@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
-use crate::os::process_tag::is_tag;
+use crate::os;
 use crate::os::secure_dir;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts;
@@ -122,18 +122,12 @@ static BUDGET: OnceLock<u32> = OnceLock::new();
 /// The slots that this process shares with others; `None` where tests run without a budget.
 static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
     // The test that started the peer holds slots for it. If this process waited for more, both could wait for ever.
-    if is_below_a_peer() {
+    if os::is_below_a_peer() {
         return None;
     }
     let open = || Ok((Slots::of_user(keep_to(None, 1))?, Cancel::new()?));
     open().inspect_err(report).ok()
 });
-
-/// Whether this process descends from a peer. Then it has a tag.
-fn is_below_a_peer() -> bool {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Locks);
-    is_tag(limit.current, limit.maximum)
-}
 
 /// Why tests run without a budget, until [`take_problem`] takes it.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);

@@ -4,8 +4,6 @@ use crate::util::mutex::Mutex;
 use crate::util::truncate;
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, MutexGuard, OnceLock};
 
@@ -123,7 +121,7 @@ pub(crate) fn own_name() -> String {
 }
 
 pub(crate) fn own_path() -> PathBuf {
-    let path = std::env::current_exe().unwrap_or_else(|_| PathBuf::from("/proc/self/exe"));
+    let path = std::env::current_exe().unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
     // The kernel appends this once the file has been replaced.
     path.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path)
 }
@@ -138,7 +136,7 @@ fn origin_name() -> String {
     format!("{package}-{}", std::process::id())
 }
 
-/// A peer's name, reserved against other threads of this process; [`hold`] reserves it against other processes.
+/// A peer's name, reserved against other threads of this process; the keeper reserves it against other processes.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     name: String,
@@ -162,14 +160,6 @@ impl Drop for Reservation {
     fn drop(&mut self) {
         reserved().remove(&self.name);
     }
-}
-
-/// Holds a [`socket_name`] until the result is dropped. Fails if it is in use.
-///
-/// It binds an abstract Unix socket, which is atomic and machine-wide. The name is free when the last copy of the
-/// socket is closed, so the process that holds it must not leave copies to forked children.
-pub(crate) fn hold(socket_name: &[u8]) -> io::Result<UnixListener> {
-    UnixListener::bind_addr(&SocketAddr::from_abstract_name(socket_name)?)
 }
 
 /// Whether the error is a lack of free descriptors, in this process or in the system.
@@ -224,10 +214,6 @@ mod tests {
 
             let socket = socket_name(&name);
             assert!(socket.len() <= 107);
-            let held = hold(&socket).unwrap();
-            assert_eq!(hold(&socket).unwrap_err().kind(), io::ErrorKind::AddrInUse);
-            drop(held);
-            hold(&socket).unwrap();
         }
     }
 }

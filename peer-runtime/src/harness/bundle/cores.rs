@@ -4,20 +4,17 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use object::{NativeEndian, elf};
 use rustix::process::{Resource, getrlimit};
 
 use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::origin::Footprint;
+use crate::os;
 use crate::util::setting;
 
 /// Copies core files into bundles. They contain the environment, with the secrets of a job.
 pub(super) const COPY: &str = "PEER_DUMP_CORES";
-/// The signals whose default action dumps core.
-const SIGNALS: [i32; 10] = {
-    use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ};
-    [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ]
-};
 /// The notes of a core file follow its program headers, within this many bytes.
 const HEAD: u64 = 4 << 20;
 
@@ -32,10 +29,9 @@ pub(crate) struct Core {
 impl Core {
     /// Returns `None` if the end of the node dumps no core. `seen` are core files in the directories of the test.
     pub(crate) fn of(node: &Footprint, seen: &[PathBuf]) -> Option<Self> {
-        let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if SIGNALS.contains(&signal));
+        let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
         let pid = node.pid.filter(|_| dumps)?;
-        let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap_or_default();
-        let pattern = pattern.trim_end();
+        let pattern = &os::core_pattern()?;
         let folder = node.directory.join(Path::new(pattern).parent().unwrap_or(Path::new("")));
         let is_new = |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
         let new = fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| file.metadata().is_ok_and(is_new));
@@ -73,19 +69,19 @@ fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String
 
 /// Whether these first bytes of a file are an ELF header of type `ET_CORE`.
 pub(super) fn is_core(head: &[u8]) -> bool {
-    head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&libc::ET_CORE.to_ne_bytes())
+    head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&elf::ET_CORE.to_ne_bytes())
 }
 
 /// Nodes may share a directory, and the name of the file may lack the process id. The note `NT_PRPSINFO` has it.
 fn is_core_of(path: &Path, pid: u32) -> bool {
-    let note = [&libc::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
+    let note = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
     // In the note, 24 bytes of state, flags and owner precede the id.
     let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
     let head = |bytes| {
         let mut head = Vec::new();
         File::open(path).and_then(|file| file.take(bytes).read_to_end(&mut head)).map(|_| head).unwrap_or_default()
     };
-    is_core(&head(size_of::<libc::Elf64_Ehdr>() as u64))
+    is_core(&head(size_of::<elf::FileHeader64<NativeEndian>>() as u64))
         && head(HEAD).windows(note.len() + 24 + size_of::<u32>()).any(is_it)
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::{cores, run};
 use crate::diag::state::PeerState;
 use crate::origin::Footprint;
+use crate::os;
 use crate::util::files::{FetchedFile, is_log};
 use crate::util::io_thread;
 use crate::util::threads;
@@ -200,7 +201,10 @@ impl Files {
 
     /// Copies at most `limit` bytes. Returns a note if that is only a part.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
-        let mut from = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(&file.readable)?;
+        let mut from = File::options()
+            .read(true)
+            .custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed())
+            .open(&file.readable)?;
         let (mut head, bytes) = (Vec::new(), file.metadata.len());
         (&from).take(HEAD).read_to_end(&mut head)?;
         if cores::is_core(&head) {
@@ -284,11 +288,8 @@ fn identity(file: &Metadata) -> (u64, u64) {
 /// The files that a node has open for writing, or that its options name, if they have changed since it started.
 fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
-    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().filter(move |_| is_up).flatten().flatten();
-    // The permissions of such a link show how the file was opened.
-    let open = open.filter(|fd| fd.metadata().is_ok_and(|link| link.mode() & libc::S_IWUSR != 0));
-    let open = open.filter(|fd| !node.shares_output || fd.file_name() != "1" && fd.file_name() != "2");
-    let open = open.filter_map(|fd| Some((fs::read_link(fd.path()).ok()?, fd.path())));
+    let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
+    let open = open.filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2))).map(|(_, name, path)| (name, path));
     // The test may have written an input just before the start.
     let is_output = |path: &&PathBuf| {
         is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)

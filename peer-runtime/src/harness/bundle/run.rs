@@ -4,11 +4,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use super::page;
+use crate::os::processes::start_time;
 use crate::os::secure_dir;
-use crate::os::tree::Seen;
 use crate::process::client;
 use crate::util::cargo;
 use crate::util::name;
@@ -26,7 +26,7 @@ pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = client::runner().unwrap_or_else(std::process::id);
     // Artifacts of GitHub cannot have colons in their names.
-    format!("{}-{runner}", humantime::format_rfc3339_seconds(started(runner))).replace(':', ".")
+    format!("{}-{runner}", humantime::format_rfc3339_seconds(start_time(runner))).replace(':', ".")
 });
 
 pub(crate) fn is_wanted() -> bool {
@@ -77,15 +77,6 @@ pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
     Err(io::ErrorKind::AlreadyExists.into())
 }
 
-/// When a process started, in whole seconds. Each process of a run gets the same result.
-fn started(pid: u32) -> SystemTime {
-    let kernel = fs::read_to_string("/proc/stat").unwrap_or_default();
-    let boot = kernel.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or_default();
-    // The kernel counts hundredths of a second on every machine that `peer` supports.
-    let since = Seen::read(pid).map_or(0, |seen| seen.started / 100);
-    SystemTime::UNIX_EPOCH + Duration::from_secs(boot) + Duration::from_secs(since)
-}
-
 fn remove_old(parent: &Path) -> io::Result<()> {
     let mut runs = Vec::new();
     for entry in fs::read_dir(parent)? {
@@ -125,7 +116,7 @@ mod tests {
 
     #[test]
     fn the_start_of_a_process_is_known() {
-        let age = started(std::process::id()).elapsed().unwrap_or_default();
-        assert!(age < Duration::from_secs(24 * 60 * 60), "{age:?}");
+        let age = start_time(std::process::id()).elapsed().unwrap_or_default();
+        assert!(age.as_secs() < 24 * 60 * 60, "{age:?}");
     }
 }

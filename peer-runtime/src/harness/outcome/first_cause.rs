@@ -113,7 +113,8 @@ impl Evidence<'_> {
         let exits = scope.and_outer().flat_map(|scope| scope.incidents().unknown_exits());
         let exit = exits.filter(|exit| exit.at <= self.failed_at).min_by_key(|exit| (!exit.is_crash(), exit.at))?;
         // After a panic, a process exits or aborts. Another signal has another reason.
-        let may_follow_panic = !matches!(exit.reason, Reason::Killed(signal) if signal != libc::SIGABRT);
+        let may_follow_panic =
+            !matches!(exit.reason, Reason::Killed(signal) if signal != rustix::process::Signal::ABORT.as_raw());
         let is_named =
             |panic: &PrintedPanic| exit.explanation.as_ref().is_some_and(|text| text.contains(&panic.location));
         // The last output of a node may be read after its end.

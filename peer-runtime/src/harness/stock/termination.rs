@@ -4,6 +4,8 @@ use std::io::Read;
 use std::os::unix::net::UnixStream;
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 
+use rustix::process::Signal;
+
 use crate::harness::report;
 use crate::harness::run::Cancel;
 use crate::harness::runner;
@@ -17,7 +19,7 @@ static REPORTED: Condvar = Condvar::new();
 
 static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     // A cancelled job sends SIGINT, and nextest forwards it. Without nextest, Ctrl-C ends libtest at once.
-    let signals: &[_] = if runner::is_nextest() { &[libc::SIGTERM, libc::SIGINT] } else { &[libc::SIGTERM] };
+    let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
     let watched = UnixStream::pair().and_then(|(reader, writer)| {
         threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
     });

@@ -4,34 +4,18 @@
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
+use std::os::fd::{AsRawFd, RawFd};
 use std::ptr;
 use std::sync::OnceLock;
 
 use super::signals::SignalFd;
-use crate::protocol::wire::keeper::Step;
+use crate::os::unix::{SpawnPlan, Step};
 
 /// The size of the child's stack until it executes its program. Until then it only makes system calls.
 const STACK: usize = 64 << 10;
 
 /// The descriptors below this one are the standard ones.
 const FIRST: RawFd = 3;
-
-/// A process to spawn. It leads its own session and process group, and is killed when its parent ends.
-#[derive(Debug)]
-pub(crate) struct SpawnPlan<'a> {
-    /// The files to try, in this order.
-    pub(crate) programs: &'a [CString],
-    pub(crate) args: &'a [CString],
-    pub(crate) env: &'a [CString],
-    pub(crate) directory: BorrowedFd<'a>,
-    pub(crate) directory_matters: bool,
-    /// Its standard descriptors. None of them may have the number of a standard descriptor.
-    pub(crate) standard: [BorrowedFd<'a>; 3],
-    /// Its soft `RLIMIT_LOCKS`.
-    pub(crate) tag: u64,
-    pub(crate) nice: i32,
-}
 
 /// The error of a spawn: the step that failed, and the kernel's error.
 pub(crate) type Problem = (Step, io::Error);
@@ -47,6 +31,7 @@ struct Shared<'a> {
     problem: Option<(Step, c_int)>,
 }
 
+/// Spawns a process that the kernel kills when its parent ends.
 pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> {
     let pointers = |strings: &[CString]| strings.iter().map(|s| s.as_ptr()).chain([ptr::null()]).collect();
     let mut shared = Shared {

@@ -4,7 +4,6 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use crate::os::Start;
-use crate::protocol::wire::keeper::Exit;
 
 /// A descriptor that is readable when a child has ended. It proves that this process has one thread, and blocks all
 /// signals.
@@ -35,21 +34,6 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     }
 }
 
-/// The next child that has ended and is not reaped, and its exit.
-pub(crate) fn next_ended() -> Option<(u32, Exit)> {
-    // SAFETY: zeroes are a valid `siginfo_t`, which `waitid` fills in; its fields are those of an ended child.
-    unsafe {
-        let mut info: libc::siginfo_t = std::mem::zeroed();
-        let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
-        if libc::waitid(libc::P_ALL, 0, &raw mut info, options) != 0 || info.si_pid() == 0 {
-            return None;
-        }
-        let status = info.si_status();
-        let exit = if info.si_code == libc::CLD_EXITED { Exit::Status(status) } else { Exit::Signal(status) };
-        Some((info.si_pid().unsigned_abs(), exit))
-    }
-}
-
 /// Closes every descriptor from `first` on. Call it only before main, when nothing in this process owns one of them.
 pub(crate) fn close_from(_: &Start, first: u32) {
     // SAFETY: called before anything in this process owns one of them.
@@ -62,14 +46,5 @@ pub(crate) fn close_from(_: &Start, first: u32) {
     for fd in open.into_iter().filter(|fd| fd.unsigned_abs() >= first) {
         // SAFETY: as above; the descriptor of the listing is closed already.
         unsafe { libc::close(fd) };
-    }
-}
-
-/// Whether this process handles or ignores `signal`. Otherwise the default action applies.
-pub(crate) fn handles(signal: rustix::process::Signal) -> bool {
-    // SAFETY: zeroes are a valid `sigaction`, which the call fills in; without a new one it changes nothing.
-    unsafe {
-        let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0 && action.sa_sigaction != libc::SIG_DFL
     }
 }

@@ -2,14 +2,16 @@
 //! one, and then kills them.
 
 use std::collections::{HashMap, HashSet};
-use std::fs;
 use std::io;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{PidfdFlags, Signal};
+use rustix::event::{Timespec, poll};
+use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
 
-use super::{Found, Seen, command, pid};
-use crate::protocol::wire::keeper::{KEEPER, LeakedProcess};
+use super::member::command;
+use super::search::Found;
+use crate::os::ProcessHandle;
+use crate::os::processes::{self, Seen, pid};
 use crate::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
 
 /// The most searches of one step: something may start processes as fast as they are stopped.
@@ -19,7 +21,23 @@ const AWAITED: usize = 16;
 /// The most leaked processes that are reported.
 const REPORTED: usize = 200;
 
+/// The argument that makes a process a keeper.
+pub(crate) const KEEPER: &str = "--peer-keeper=1";
+
 type Key = (u32, u64);
+
+/// A descendant of a peer that outlived the peer, so that the keeper killed it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LeakedProcess {
+    pub(crate) pid: u32,
+    pub(crate) command: String,
+    /// It stayed in the process group of the peer.
+    pub(crate) in_group: bool,
+    /// Pids and command lines of those ancestors that outlived the peer, too, nearest first.
+    pub(crate) ancestors: Vec<(u32, String)>,
+    /// It survived SIGKILL.
+    pub(crate) alive: bool,
+}
 
 /// Ends a subtree of processes in steps. Each step searches for the processes again.
 #[derive(Debug)]
@@ -182,17 +200,12 @@ fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
 }
 
 fn is_keeper(pid: u32) -> bool {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    words.split(|byte| *byte == 0).nth(1) == Some(KEEPER.as_bytes())
+    processes::arguments(pid).get(1).is_some_and(|argument| argument == KEEPER.as_bytes())
 }
 
 fn await_end_of_one(found: &[Found]) {
-    let held: Vec<_> = found
-        .iter()
-        .take(AWAITED)
-        .filter_map(|found| rustix::process::pidfd_open(pid(found.seen.pid).ok()?, PidfdFlags::empty()).ok())
-        .collect();
-    let mut polls: Vec<_> = held.iter().map(|held| PollFd::new(held, PollFlags::IN)).collect();
+    let held: Vec<_> =
+        found.iter().take(AWAITED).filter_map(|found| ProcessHandle::open(found.seen.pid).ok()).collect();
     // On an error, the caller searches again at once.
-    let _ = poll(&mut polls, Timespec::try_from(LOOK_AGAIN).ok().as_ref());
+    let _ = ProcessHandle::poll(&held.iter().collect::<Vec<_>>(), Vec::new(), LOOK_AGAIN);
 }

@@ -1,10 +1,10 @@
 //! Finds all descendants of processes.
 
 use std::collections::{HashMap, HashSet};
-use std::fs;
 
-use super::{Seen, tag};
+use crate::os;
 use crate::os::process_tag::ProcessTag;
+use crate::os::processes::{Seen, all};
 
 /// The most ancestors of a process that are reported.
 const ANCESTORS: usize = 16;
@@ -35,7 +35,7 @@ pub(crate) struct Search {
 
 impl Search {
     pub(crate) fn new() -> Self {
-        Self { listed: fs::exists("/proc/thread-self/children").unwrap_or(false) }
+        Self { listed: os::listed_children(std::process::id()).is_some() }
     }
 
     /// A search that reads every process of the machine.
@@ -44,20 +44,15 @@ impl Search {
         Self { listed: false }
     }
 
-    /// The children of this process, including those that have ended. The process must have only one thread.
-    pub(crate) fn own_children(&self) -> Vec<u32> {
-        match fs::read_to_string("/proc/thread-self/children") {
-            Ok(list) if self.listed => list.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect(),
-            _ => Table::read().children(std::process::id()),
-        }
-    }
-
     /// The roots and all their descendants that have not ended.
     pub(crate) fn below(&self, roots: &Roots) -> Vec<Found> {
+        if matches!(roots, Roots::Pids(pids) if pids.is_empty()) {
+            return Vec::new();
+        }
         let table = (!self.listed).then(Table::read);
         let children = |parent| match &table {
             Some(table) => table.children(parent),
-            None => listed_children(parent),
+            None => os::listed_children(parent).unwrap_or_default(),
         };
         let roots = match roots {
             Roots::Pids(pids) => pids.iter().filter_map(|pid| Seen::read(*pid)).collect(),
@@ -86,15 +81,6 @@ impl Search {
     }
 }
 
-/// The children of `parent`, which the kernel lists for each thread.
-fn listed_children(parent: u32) -> Vec<u32> {
-    let Ok(threads) = fs::read_dir(format!("/proc/{parent}/task")) else { return Vec::new() };
-    let lists = threads.flatten().filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    lists
-        .flat_map(|list| list.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect::<Vec<_>>())
-        .collect()
-}
-
 /// All processes with one of these tags, except this one.
 fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
     let own = std::process::id();
@@ -105,11 +91,11 @@ fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
         let mut vanished = false;
         let mut bear = |pid| {
             let seen = Seen::read(pid);
-            let tag = tag(pid);
+            let is_tagged = os::has_tag(pid, tags);
             // If another process has the pid by now, the tag may belong to that one.
             let now = Seen::read(pid).filter(|now| seen.is_some_and(|seen| seen.started == now.started));
             vanished |= now.is_none();
-            now.filter(|_| tag.is_some_and(|tag| tags.contains(&tag)))
+            now.filter(|_| is_tagged)
         };
         let found: Vec<Seen> = pids.into_iter().filter_map(&mut bear).collect();
         if !vanished || !found.is_empty() {
@@ -117,11 +103,6 @@ fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
         }
     }
     Vec::new()
-}
-
-fn all() -> impl Iterator<Item = u32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
 /// The children of all processes, for kernels that do not list them.

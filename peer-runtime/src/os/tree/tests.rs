@@ -5,7 +5,9 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
+use super::member::command;
 use super::*;
+use crate::os::process_tag::ProcessTag;
 use crate::util::timeouts::{Deadline, KILLED};
 
 /// Starts a shell that runs `script`, with a tag, and waits until the script prints `ready`.
@@ -57,7 +59,8 @@ fn both_ways_of_searching_find_the_same() {
 fn a_later_process_of_the_same_pid_is_left_alone() {
     let mut shell = start(1 << 41 | 3, "echo ready; exec sleep 100");
     let seen = Seen::read(shell.id()).unwrap();
-    let earlier = Seen { started: seen.started - 1, ..seen };
+    let mut earlier = seen;
+    earlier.started -= 1;
     assert!(earlier.signal(rustix::process::Signal::KILL).is_err());
     assert!(!Seen::read(shell.id()).unwrap().has_ended());
     seen.signal(rustix::process::Signal::KILL).unwrap();

@@ -1,6 +1,6 @@
 //! Tags of a peer and all its descendants. They stay when a process changes its parent, session or environment.
 //!
-//! A tag is a soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. An administrator may have
+//! On Linux, a tag is a soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. An administrator may have
 //! set that limit for all users, the hard limit included. So a tag is below the hard limit, and has a remainder that
 //! round numbers do not have. If the hard limit allows it, a tag is also larger than the numbers that people set.
 

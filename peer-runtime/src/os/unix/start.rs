@@ -1,18 +1,14 @@
 //! Code that runs before main: a constructor of this executable, its arguments, and the other constructors.
 
-use std::ffi::{c_char, c_int};
+use std::ffi::{CStr, OsString, c_char, c_int};
+use std::os::unix::ffi::OsStringExt;
 
-/// A function that glibc calls before main, with the arguments of main.
+use crate::os::image;
+
+/// A function that the loader calls before main, with the arguments of main.
 pub(crate) type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *const c_char);
 
-// The bounds of the executable's own table of constructors, which every linker defines. The constructors of libraries
-// run earlier.
-unsafe extern "C" {
-    static __init_array_start: Constructor;
-    static __init_array_end: Constructor;
-}
-
-/// Runs a function before main. It runs after the standard library's own constructor (number 99), which stores the
+/// Runs a function before main. On Linux it runs after the standard library's own constructor (number 99), which stores the
 /// arguments, and before all constructors without a number, so that their output is on the console.
 macro_rules! before_main {
     ($function:path) => {
@@ -20,7 +16,8 @@ macro_rules! before_main {
         #[cfg_attr(test, expect(dead_code, reason = "the unit tests do not put it in the table"))]
         #[cfg_attr(not(test), used)]
         #[allow(unsafe_code, reason = "the table of constructors contains functions of exactly this type")]
-        #[cfg_attr(not(test), unsafe(link_section = ".init_array.00200"))]
+        #[cfg_attr(all(not(test), target_os = "linux"), unsafe(link_section = ".init_array.00200"))]
+        #[cfg_attr(all(not(test), target_os = "macos"), unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs"))]
         static BEFORE_MAIN: $crate::os::Constructor = {
             extern "C" fn call(
                 argc: std::ffi::c_int,
@@ -45,9 +42,20 @@ pub(crate) struct Start {
 }
 
 impl Start {
-    /// Only `before_main` calls this, with what glibc passes to a constructor.
+    /// Only `before_main` calls this, with what the loader passes to a constructor.
     pub(crate) fn new(argc: c_int, argv: *mut *mut c_char, envp: *const *const c_char, own: Constructor) -> Self {
+        let (argc, argv, envp) = if cfg!(target_env = "musl") { initial_stack() } else { (argc, argv, envp) };
         Self { argc, argv, envp, own }
+    }
+
+    /// The arguments of main. With musl, `std::env::args` knows them only from main on.
+    pub(crate) fn args(&self) -> Vec<OsString> {
+        // SAFETY: `argv` has `argc` pointers.
+        let pointers =
+            (0..usize::try_from(self.argc).unwrap_or_default()).map(|at| unsafe { self.argv.add(at).read() });
+        // SAFETY: each pointer before the first null one is a C string.
+        let args = pointers.take_while(|arg| !arg.is_null()).map(|arg| unsafe { CStr::from_ptr(arg) });
+        args.map(|arg| OsString::from_vec(arg.to_bytes().to_vec())).collect()
     }
 
     /// Removes argument number `index` from what `std::env::args` and `main` see.
@@ -63,25 +71,32 @@ impl Start {
         }
     }
 
-    /// Runs the constructors that glibc would run after this one, in a process that never returns from it. Every node
+    /// Runs the constructors that the loader would run after this one, in a process that never returns from it. Every node
     /// needs them: they set up static objects of linked C++ libraries, and the tables of other crates.
     pub(crate) fn run_later_constructors(&self) {
-        let mut entry = &raw const __init_array_start;
-        let end = &raw const __init_array_end;
-        let mut later = false;
-        while entry < end {
-            // SAFETY: between its bounds, which the linker sets, the table holds one word for each constructor; a
-            // word of zeros or ones is left out, as glibc would leave it out.
-            let word = unsafe { entry.cast::<usize>().read() };
-            if later && word != 0 && word != usize::MAX {
-                // SAFETY: it is a constructor of this executable, and glibc would call it next, with the same
-                // arguments.
-                unsafe { entry.read()(self.argc, self.argv, self.envp) };
-            }
-            later |= word == self.own as usize;
-            // SAFETY: `entry` is below `end`.
-            entry = unsafe { entry.add(1) };
+        for address in image::constructors().into_iter().skip_while(|address| *address != self.own as usize).skip(1) {
+            // SAFETY: it is a constructor of this executable, and the loader would call it next, with the same arguments.
+            unsafe { std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp) };
         }
+    }
+}
+
+/// The arguments of main, which musl does not pass to constructors. There are none if the environment has been changed.
+fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
+    unsafe extern "C" {
+        static environ: *mut *mut c_char;
+    }
+    let mut count = 0;
+    // SAFETY: an environment above this frame is on the initial stack. There, the System V ABI puts before it the number
+    // of arguments, their pointers, and a null pointer.
+    unsafe {
+        if environ.addr() < (&raw const count).addr() {
+            return (0, std::ptr::null_mut(), environ.cast());
+        }
+        while environ.sub(count + 2).read().addr() != count {
+            count += 1;
+        }
+        (c_int::try_from(count).unwrap_or_default(), environ.sub(count + 1), environ.cast())
     }
 }
 

@@ -9,12 +9,12 @@ static SOCKET: AtomicI32 = AtomicI32::new(-1);
 static PROCESS: AtomicU32 = AtomicU32::new(0);
 
 /// Catches those of `signals` that have their default action, and writes the number of each to `writer` as a byte.
-pub(crate) fn defer_signals(signals: &[c_int], writer: UnixStream) {
+pub(crate) fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     PROCESS.store(std::process::id(), Ordering::SeqCst);
-    for signal in signals.iter().filter(|signal| handler(**signal) == libc::SIG_DFL) {
+    for signal in signals.iter().map(|signal| signal.as_raw()).filter(|signal| handler(*signal) == libc::SIG_DFL) {
         // SAFETY: the handler makes only async-signal-safe calls.
-        unsafe { libc::signal(*signal, caught as *const () as usize) };
+        unsafe { libc::signal(signal, caught as *const () as usize) };
     }
 }
 

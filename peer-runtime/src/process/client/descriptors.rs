@@ -6,6 +6,7 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 
 use super::request::{Output, SpawnRequest, not_entered};
+use crate::os;
 use crate::protocol::wire::keeper::DESCRIPTORS;
 use crate::util::name;
 
@@ -15,7 +16,7 @@ type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
 /// Makes the descriptors of the new process, its directory first, and this side's ends.
 pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
     let mut options = File::options();
-    options.read(true).custom_flags(libc::O_PATH | libc::O_DIRECTORY);
+    options.read(true).custom_flags((os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY).bits().cast_signed());
     let directory = match &request.current_dir {
         None => options.open(".")?,
         Some(path) => options.open(path).map_err(|error| {

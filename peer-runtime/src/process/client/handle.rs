@@ -15,9 +15,10 @@ use super::memory;
 use crate::api::ip::HostAddress;
 use crate::api::options::Signal;
 use crate::diag::reason::Reason;
+use crate::os;
 use crate::os::crash_notice::CrashReport;
 use crate::os::process_tag::ProcessTag;
-use crate::os::tree::{self, Seen};
+use crate::os::processes::{self, Seen};
 use crate::protocol::wire::keeper::{Exit, LeakedProcess, ProcessEvent, ProcessRequest};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
@@ -101,7 +102,7 @@ impl Process {
 
     /// Whether the process itself is ending or has ended. Asks the kernel, which knows before the keeper does.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.has_ended() || (self.is_here() && tree::is_exiting(self.pid))
+        self.has_ended() || (self.is_here() && processes::is_exiting(self.pid))
     }
 
     /// Whether the kernel has killed processes for lack of memory since this one was spawned. Ask after its SIGKILL.
@@ -141,8 +142,7 @@ impl Process {
 
     /// Whether it has crashed, and has not begun to exit.
     pub(crate) fn is_crashing(&self) -> bool {
-        self.crash_watch.get().is_some_and(CrashWatch::is_crashing)
-            || (self.is_here() && tree::is_dumping_core(self.pid))
+        self.crash_watch.get().is_some_and(CrashWatch::is_crashing) || (self.is_here() && os::is_dumping_core(self.pid))
     }
 
     /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).

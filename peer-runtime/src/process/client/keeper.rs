@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,16 +12,15 @@ use std::sync::{Arc, OnceLock};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
-use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use tokio::sync::{oneshot, watch};
 
 use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::{OWN, spawn_error};
 use crate::diag::reason::Reason;
-use crate::os::loader;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
+use crate::os::{self, loader, processes};
 use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
 use crate::util::io_thread;
@@ -36,8 +37,7 @@ static RUNNER: OnceLock<u32> = OnceLock::new();
 /// Records the parent of this test executable if it is a test runner. The keeper kills this process when that runner
 /// ends. Runs before main.
 pub(crate) fn run_by(parent: u32) {
-    let name = std::fs::read_to_string(format!("/proc/{parent}/comm")).unwrap_or_default();
-    if RUNNERS.contains(&name.trim_end()) {
+    if RUNNERS.contains(&&*processes::name(parent)) {
         let _ = RUNNER.set(parent); // Called once, before main.
     }
 }
@@ -95,20 +95,19 @@ impl Keeper {
     }
 
     fn start() -> io::Result<Arc<Self>> {
-        let (ours, theirs) =
-            rustix::net::socketpair(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-        rustix::io::ioctl_fionbio(&ours, true)?;
+        let (ours, theirs) = UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
         let child = Command::new(OWN)
             .arg0(name::own_path())
             .arg(KEEPER)
             .envs(loader::variable())
-            .stdin(theirs)
+            .stdin(OwnedFd::from(theirs))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .map_err(|error| no_keeper(format!("cannot start the keeper: {error}")))?;
         let keeper = Arc::new(Self {
-            socket: Arc::new(KeeperSocket::new(ours, child.id())?),
+            socket: Arc::new(KeeperSocket::new(ours.into(), child.id())?),
             process: Mutex::new(Some(child)),
             entries: Mutex::new(Some(HashMap::new())),
             lost: watch::channel(false).0,
@@ -150,10 +149,9 @@ impl Keeper {
 
     /// A tag that no process of this keeper has.
     pub(super) fn free_tag(&self) -> ProcessTag {
-        let limit = rustix::process::getrlimit(rustix::process::Resource::Locks).maximum;
         let entries = self.entries.lock();
         loop {
-            let tag = process_tag::make(UnwrapErr(SysRng).random::<u64>(), limit);
+            let tag = os::new_tag(UnwrapErr(SysRng).random());
             if entries.as_ref().is_none_or(|entries| !entries.contains_key(&tag)) {
                 return tag;
             }
@@ -161,11 +159,7 @@ impl Keeper {
     }
 
     /// Spawns a process, and returns it when it has executed its program.
-    pub(super) async fn spawn(
-        &self,
-        spawn: Spawn,
-        descriptors: [std::os::fd::OwnedFd; DESCRIPTORS],
-    ) -> io::Result<Arc<Process>> {
+    pub(super) async fn spawn(&self, spawn: Spawn, descriptors: [OwnedFd; DESCRIPTORS]) -> io::Result<Arc<Process>> {
         let (answer, spawned) = oneshot::channel();
         let tag = spawn.tag;
         let outgoing = Outgoing::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
@@ -241,7 +235,7 @@ impl Keeper {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
-    /// Handles the loss of the keeper. The kernel has killed the keeper's children, and this kills their descendants.
+    /// Handles the loss of the keeper. Kills what is left of its children and their descendants.
     fn lost(&self) {
         // `None` if `end_keeper` has ended it.
         let Some(mut keeper) = self.process.lock().take() else { return };
@@ -256,6 +250,7 @@ impl Keeper {
                 Entry::Running(process) => running.push(process),
             }
         }
+        let unkept: Vec<u32> = running.iter().filter(|it| !it.has_ended()).map(|it| it.pid).collect();
         for process in &running {
             process.lost(Reason::KeeperLost);
         }
@@ -265,11 +260,12 @@ impl Keeper {
             let _ = keeper.wait();
             let search = Search::new();
             SubtreeKill::new(None).finish(|| search.below(&roots));
+            unkept.into_iter().for_each(os::kill_unkept);
             for process in running {
                 process.happened(ProcessEvent::Gone { leaked: Vec::new() });
             }
         };
-        // On a thread of its own, since reading all of `/proc` takes a while. If no thread can be started, waiting
+        // On a thread of its own, since reading all processes takes a while. If no thread can be started, waiting
         // callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
     }

@@ -5,10 +5,8 @@ use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, Shutdown, sendmsg};
-use rustix::process::PidfdFlags;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, Shutdown, sendmsg};
 use serde::Serialize;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -16,8 +14,8 @@ use tokio::sync::Notify;
 
 use super::handle::ProcessKeeper;
 use crate::os;
+use crate::os::ProcessHandle;
 use crate::os::process_tag::ProcessTag;
-use crate::os::tree;
 use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
 use crate::protocol::wire::message;
@@ -83,11 +81,9 @@ impl KeeperSocket {
 
     /// Closes the sending side, so that the keeper ends. Waits for a limited time, and returns whether it has ended.
     pub(super) fn finish(&self) -> io::Result<bool> {
-        let keeper = rustix::process::pidfd_open(tree::pid(self.keeper)?, PidfdFlags::empty())?;
+        let keeper = ProcessHandle::open(self.keeper)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
-        let limit = Timespec::try_from(KILLED).ok();
-        let ended = || poll(&mut [PollFd::new(&keeper, PollFlags::IN)], limit.as_ref());
-        Ok(rustix::io::retry_on_intr(ended)? == 1)
+        Ok(ProcessHandle::poll(&[&keeper], Vec::new(), KILLED)? == [true])
     }
 
     /// The error if the keeper does not answer in time.
@@ -119,14 +115,14 @@ impl KeeperSocket {
                 control.push(SendAncillaryMessage::ScmRights(&fds));
             }
             let rest = IoSlice::new(&outgoing.frame[outgoing.sent..]);
-            let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-            match sendmsg(self.socket.get_ref(), &[rest], &mut control, flags) {
+            match sendmsg(self.socket.get_ref(), &[rest], &mut control, os::SEND_QUIETLY) {
                 Ok(written) => {
                     outgoing.sent += written;
                     outgoing.descriptors.clear();
                 }
                 Err(Errno::INTR) => {}
-                Err(Errno::AGAIN) => return Ok(false),
+                // BSD kernels report the second error if the buffer has no room for the descriptors.
+                Err(Errno::AGAIN | Errno::MSGSIZE) => return Ok(false),
                 // The keeper closed its end before it had read everything.
                 Err(Errno::CONNRESET) => return Err(Errno::PIPE.into()),
                 Err(error) => return Err(error.into()),

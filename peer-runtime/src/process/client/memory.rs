@@ -1,8 +1,8 @@
 //! Whether the kernel has killed processes because memory ran out.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
+use crate::os;
 use crate::util::mutex::Mutex;
 
 /// How old the number of processes may be that the kernel has killed for lack of memory, when a peer starts.
@@ -27,14 +27,9 @@ fn within(age: Duration) -> u64 {
     match *last {
         Some((at, killed)) if at.elapsed() < age => killed,
         _ => {
-            let killed = count();
+            let killed = os::out_of_memory_kills();
             *last = Some((Instant::now(), killed));
             killed
         }
     }
-}
-
-fn count() -> u64 {
-    let kernel = fs::read_to_string("/proc/vmstat").unwrap_or_default();
-    kernel.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or_default()
 }

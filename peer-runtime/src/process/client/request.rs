@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use crate::api::options::EnvValue;
+use crate::os;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
 use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
@@ -62,6 +63,9 @@ impl SpawnRequest {
             if let EnvValue::Set(value) = value {
                 env.push([name.as_bytes(), b"=", value.as_bytes()].concat());
             }
+        }
+        if self.output == Output::Inherited {
+            env.extend(os::terminal_variable());
         }
         if program == OWN
             && let Some((name, folder)) = loader::variable()

@@ -6,9 +6,10 @@ use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 
 use rustix::event::{PollFd, PollFlags};
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, SendFlags, recvmsg, send};
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, recvmsg, send};
 use serde::Serialize;
 
+use crate::os;
 use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::keeper::{DESCRIPTORS, LIMIT, ToKeeper};
 use crate::protocol::wire::message;
@@ -40,6 +41,7 @@ impl OriginSocket {
     /// Takes the socket from standard input, and puts `/dev/null` in its place.
     pub(super) fn take_stdin() -> io::Result<Self> {
         let socket = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
+        rustix::io::ioctl_fionbio(&socket, true)?;
         rustix::stdio::dup2_stdin(rustix::stdio::stdout())?;
         Ok(Self { socket, stream: Stream::frames(LIMIT), descriptors: VecDeque::new(), outgoing: Vec::new() })
     }
@@ -53,7 +55,7 @@ impl OriginSocket {
     pub(super) fn receive(&mut self) -> io::Result<Received> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
-        let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
+        let flags = os::RECEIVE_PRIVATELY | RecvFlags::DONTWAIT;
         let received = recvmsg(&self.socket, &mut [IoSliceMut::new(self.stream.spare())], &mut control, flags);
         let received = match received {
             Ok(received) if received.bytes == 0 => return Ok(Received::End),
@@ -98,7 +100,7 @@ impl OriginSocket {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut sent = 0;
         while sent < self.outgoing.len() {
-            match send(&self.socket, &self.outgoing[sent..], SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+            match send(&self.socket, &self.outgoing[sent..], os::SEND_QUIETLY) {
                 Ok(written) => sent += written,
                 Err(rustix::io::Errno::INTR) => {}
                 Err(rustix::io::Errno::AGAIN) => break,

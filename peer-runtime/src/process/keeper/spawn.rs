@@ -4,18 +4,16 @@ use std::ffi::CString;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::UnixListener;
 use std::path::Path;
 
-use crate::os::{self, SignalFd, SpawnPlan};
+use crate::os::{self, NameLease, SignalFd, SpawnPlan};
 use crate::protocol::wire::keeper::{DESCRIPTORS, Spawn, SpawnFailure, Step};
-use crate::util::name;
 
 /// The search path for a process without `PATH`, as in the C library.
 const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";
 
-pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<UnixListener>, SpawnFailure> {
-    let held = spawn.name.as_deref().map(name::hold).transpose();
+pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<NameLease>, SpawnFailure> {
+    let held = spawn.name.as_deref().map(NameLease::take).transpose();
     held.map_err(|error| SpawnFailure { step: Step::Name, errno: errno(&error) })
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::os::unix::net::UnixListener;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -15,7 +14,7 @@ use super::origin_socket::{Descriptors, OriginSocket};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
-use crate::os::{self, SignalFd};
+use crate::os::{self, NameLease, Orphans, SignalFd};
 use crate::protocol::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use crate::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 
@@ -35,7 +34,7 @@ struct Child {
     /// The processes that a pause has stopped, by pid and start time.
     paused: HashSet<(u32, u64)>,
     /// Holds its name, if it has one, until all its descendants are gone.
-    _name: Option<UnixListener>,
+    _name: Option<NameLease>,
 }
 
 pub(super) struct Supervisor {
@@ -49,12 +48,11 @@ pub(super) struct Supervisor {
     tags: HashMap<u32, ProcessTag>,
     /// The guards that clean up at the end of the keeper. Their processes do not count as orphans.
     spared: HashSet<ProcessTag>,
-    /// The tags of the orphans. Until an orphan is reaped, its pid is not reused.
-    inherited: HashMap<u32, Option<ProcessTag>>,
+    inherited: Orphans,
 }
 
 impl Supervisor {
-    pub(super) fn new(socket: OriginSocket, signals: SignalFd, nice: i32) -> Self {
+    pub(super) fn new(socket: OriginSocket, signals: SignalFd, inherited: Orphans, nice: i32) -> Self {
         Self {
             socket,
             signals,
@@ -63,7 +61,7 @@ impl Supervisor {
             children: HashMap::new(),
             tags: HashMap::new(),
             spared: HashSet::new(),
-            inherited: HashMap::new(),
+            inherited,
         }
     }
 
@@ -92,6 +90,7 @@ impl Supervisor {
             };
             self.children.insert(spawn.tag, child);
             self.tags.insert(pid, spawn.tag);
+            self.inherited.track(pid, spawn.tag);
             pid
         });
         self.socket.send(&FromKeeper::Spawned { tag: spawn.tag, outcome })
@@ -221,6 +220,7 @@ impl Supervisor {
     }
 
     fn is_gone(&mut self, tag: ProcessTag, leaked: Vec<LeakedProcess>) -> io::Result<()> {
+        self.inherited.untrack(tag);
         self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
             // Kills orphans without a known tag, which descend from some child. Takes only one step: a process that
@@ -235,7 +235,7 @@ impl Supervisor {
 
     /// Stops the process groups of the orphans with `tag`, or of all orphans.
     ///
-    /// Processes may fork and exit faster than the keeper can read `/proc`. The keeper inherits each of them. Until it
+    /// Processes may fork and exit faster than the keeper can list them. The keeper inherits each of them. Until it
     /// reaps an ended one, the number of its group is not reused, so SIGSTOP for the group stops the process that still
     /// runs.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
@@ -247,7 +247,7 @@ impl Supervisor {
             let group = tree::pid(pid).ok().and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
             // Each peer has a session of its own, so all processes of a group descend from the same peer.
             let Some(group) = group.filter(|group| !known.contains(group)) else { continue };
-            if tag.is_none() || *self.inherited.entry(pid).or_insert_with(|| tree::tag(pid)) == tag {
+            if tag.is_none() || self.inherited.tag(pid) == tag {
                 known.insert(group);
                 // The group may be empty, or belong to another user.
                 let _ = rustix::process::kill_process_group(group, Signal::STOP);
@@ -255,11 +255,11 @@ impl Supervisor {
         }
     }
 
-    fn orphans(&self) -> Vec<u32> {
-        let mut orphans = self.search.own_children();
+    fn orphans(&mut self) -> Vec<u32> {
+        let mut orphans = self.inherited.list();
         orphans.retain(|pid| !self.tags.contains_key(pid));
         if !self.spared.is_empty() {
-            orphans.retain(|pid| tree::tag(*pid).is_none_or(|tag| !self.spared.contains(&tag)));
+            orphans.retain(|pid| self.inherited.tag(*pid).is_none_or(|tag| !self.spared.contains(&tag)));
         }
         orphans
     }
@@ -272,7 +272,7 @@ impl Supervisor {
             // Reaps first, since it is cheap: a process that keeps forking leaves many ended ones here.
             from.retain(|pid| !self.reap(*pid));
             let ended = from.len() < all;
-            from.retain(|pid| tag.is_none() || *self.inherited.entry(*pid).or_insert_with(|| tree::tag(*pid)) == tag);
+            from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
             // An orphan that ended since it was listed may have left new ones.
             if !from.is_empty() || !ended {
                 return from;
@@ -343,7 +343,7 @@ impl Supervisor {
         // Fails for a process that is not a child of this one.
         let reaped = matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_)));
         if reaped {
-            self.inherited.remove(&pid);
+            self.inherited.reaped(pid);
             self.tags.remove(&pid);
         }
         reaped

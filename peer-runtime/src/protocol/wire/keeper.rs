@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::options::Signal;
 use crate::os::process_tag::ProcessTag;
+pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
+pub(crate) use crate::os::{Exit, Step};
 
-/// The argument that makes a process a keeper.
-pub(crate) const KEEPER: &str = "--peer-keeper=1";
 /// The frame limit: more than the arguments and the environment that the kernel takes for one process.
 pub(crate) const LIMIT: usize = 64 << 20;
 /// Descriptors that come with every [`ToKeeper::Spawn`]: its directory, and its three standard ones.
@@ -96,31 +96,4 @@ pub(crate) enum ProcessEvent {
 pub(crate) struct SpawnFailure {
     pub(crate) step: Step,
     pub(crate) errno: i32,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Step {
-    Name,
-    Fork,
-    Directory,
-    Execute,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Exit {
-    Status(i32),
-    Signal(i32),
-}
-
-/// A descendant of a peer that outlived the peer, so that the keeper killed it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LeakedProcess {
-    pub(crate) pid: u32,
-    pub(crate) command: String,
-    /// It stayed in the process group of the peer.
-    pub(crate) in_group: bool,
-    /// Pids and command lines of those ancestors that outlived the peer, too, nearest first.
-    pub(crate) ancestors: Vec<(u32, String)>,
-    /// It survived SIGKILL.
-    pub(crate) alive: bool,
 }

@@ -1,38 +1,26 @@
 //! Locks that processes share. A process can wait for any of several.
-//!
-//! A lock is a fifo. Its holder opens it for reading and writing, and takes a `flock` on it. A waiter opens it for
-//! reading, tries the lock, and then polls for the hang-up that the kernel reports when the last writer closes the
-//! fifo. A plain file has no such event, and a blocking `flock` waits for one file only and cannot be cancelled.
-//!
-//! No release is missed. The holder unlocks before it closes, and the kernel does the same for a killed process. A
-//! waiter that tries is a writer for a moment: if it fails, another process holds the lock or closes the fifo later.
-//! A child that a test has forked keeps the fifo open without the lock, so a waiter also tries again from time to time.
 
 use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::io::{self, PipeReader, PipeWriter};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
-use rustix::fs::{CWD, FlockOperation, Mode, flock, mkfifoat};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
+use crate::os;
 use crate::util::name;
-
-/// Until a process that waits for slots tries them again, although no event has said that they are free.
-const TRY_AGAIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Lock(File);
 
 impl Lock {
     pub(super) fn try_take(path: &Path) -> io::Result<Option<Self>> {
-        let fifo = open(path, File::options().read(true).write(true))?;
-        match flock(&fifo, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
-            Ok(()) => Ok(Some(Self(fifo))),
+        let file = open(path, File::options().read(true).write(true))?;
+        match flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
+            Ok(()) => Ok(Some(Self(file))),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(failed("lock", path, &error)),
         }
@@ -58,19 +46,21 @@ impl Drop for Lock {
 pub(super) struct Cancel {
     is_cancelled: AtomicBool,
     /// Readable once the waits are cancelled.
-    event: OwnedFd,
+    event: PipeReader,
+    trigger: PipeWriter,
 }
 
 impl Cancel {
     pub(super) fn new() -> io::Result<Self> {
-        let event = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        Ok(Self { is_cancelled: AtomicBool::new(false), event })
+        let (event, trigger) = io::pipe()?;
+        Ok(Self { is_cancelled: AtomicBool::new(false), event, trigger })
     }
 
     pub(super) fn cancel(&self) {
-        self.is_cancelled.store(true, Ordering::SeqCst);
-        // Fails only when the counter is full, and then it is readable anyway.
-        let _ = rustix::io::write(&self.event, &1u64.to_ne_bytes());
+        if !self.is_cancelled.swap(true, Ordering::SeqCst) {
+            // The pipe is empty, and has a reader.
+            let _ = rustix::io::write(&self.trigger, &[0]);
+        }
     }
 
     pub(super) fn is_cancelled(&self) -> bool {
@@ -107,7 +97,7 @@ pub(super) fn take<P: AsRef<Path>>(
         if locks.len() == count {
             return Ok(Some(locks));
         }
-        candidates = wait(&mut watched, cancel, patience().min(TRY_AGAIN))?;
+        candidates = wait(&mut watched, cancel, patience().min(os::LOCK_RETRY))?;
     }
 }
 
@@ -128,27 +118,8 @@ fn wait<'a>(watched: &mut Vec<(&'a Path, File)>, cancel: &Cancel, limit: Duratio
     Ok(ready.map(|(path, _)| path).collect())
 }
 
-/// Opens a fifo without waiting for its other end, and makes it if it is missing.
 fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
-    let options = access.custom_flags(libc::O_NONBLOCK | libc::O_NOFOLLOW);
-    let fifo = loop {
-        match options.open(path) {
-            Ok(fifo) => break fifo,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                match mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR).map_err(io::Error::from) {
-                    Ok(()) => {}
-                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                    Err(error) => return Err(failed("make", path, &error)),
-                }
-            }
-            Err(error) => return Err(failed("open", path, &error)),
-        }
-    };
-    if fifo.metadata()?.file_type().is_fifo() {
-        Ok(fifo)
-    } else {
-        Err(io::Error::other(format!("`{}` is not a fifo: remove it", path.display())))
-    }
+    os::open_lock(path, access).map_err(|error| failed("open", path, &error))
 }
 
 fn failed(verb: &str, path: &Path, error: &io::Error) -> io::Error {

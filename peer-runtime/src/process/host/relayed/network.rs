@@ -1,7 +1,7 @@
 //! Which address of a host its peers get.
 
 use std::net::IpAddr;
-use std::{env, fs, io};
+use std::{env, io};
 
 use crate::api::ip::{self, HostAddress};
 use crate::api::options::{Host, Launcher};
@@ -18,10 +18,10 @@ pub(super) fn describe() -> io::Result<Network> {
     let chosen = ip::of_variable().map_err(io::Error::other)?;
     Ok(Network {
         host: name::full_host(),
-        namespace: namespace(),
+        namespace: os::network_identity(),
         chosen,
         ssh,
-        outward: outward(&interfaces, &fs::read_to_string("/proc/net/route").unwrap_or_default()),
+        outward: outward(&interfaces, os::default_interface().as_deref()),
     })
 }
 
@@ -32,22 +32,13 @@ fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
 }
 
 /// The address that other machines most likely reach: that of the interface with the default route.
-fn outward(interfaces: &[(String, IpAddr)], routes: &str) -> IpAddr {
-    let default = routes.lines().find_map(|route| {
-        let mut columns = route.split_whitespace();
-        columns.next().filter(|_| columns.next() == Some("00000000"))
-    });
+fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
     let others = interfaces.iter().filter(|(_, ip)| !ip.is_loopback());
     others.min_by_key(|(name, ip)| (Some(&**name) != default, ip.is_ipv6())).map_or_else(ip::own, |(_, ip)| *ip)
 }
 
-fn namespace() -> String {
-    let kernel = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
-    format!("{kernel}{}", fs::read_link("/proc/self/ns/net").unwrap_or_default().display())
-}
-
 pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
-    let has_own_loopback = there.namespace != namespace();
+    let has_own_loopback = there.namespace != os::network_identity();
     let found = match (&host.launcher, there.ssh) {
         // A tunnel ends at loopback.
         (Launcher::Ssh(_), Some(reached)) if !reached.is_loopback() => reached,
@@ -67,8 +58,8 @@ mod tests {
     fn the_default_route_and_ipv4_come_first() {
         let all = [("lo", "127.0.0.1"), ("eth0", "fd00::2"), ("docker0", "172.17.0.1"), ("eth0", "192.0.2.20")];
         let all = all.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
-        assert_eq!(outward(&all, "docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"), all[3].1);
-        assert_eq!([outward(&all, ""), outward(&all[..2], "")], [all[2].1, all[1].1]);
+        assert_eq!(outward(&all, Some("eth0")), all[3].1);
+        assert_eq!([outward(&all, None), outward(&all[..2], None)], [all[2].1, all[1].1]);
         assert_eq!([prefer_ipv4(&all, all[1].1), prefer_ipv4(&all[..3], all[1].1)], [all[3].1, all[1].1]);
     }
 }

@@ -6,14 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::PidfdFlags;
 use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::api::options::{Host, Launcher, StartOptions};
 use crate::diag::error::HostFailure;
-use crate::os::tree;
+use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::FetchedFile;
 use crate::util::mutex::Mutex;
@@ -124,13 +122,9 @@ pub(crate) extern "C" fn leave_all() {
     let connected = hosts.iter().filter_map(|(_, cell)| cell.get()?.as_ref().ok());
     let ending: Vec<u32> = connected.map(|connection| connection.begin_to_finish()).collect();
     let begin = Instant::now();
-    for pid in ending {
-        let Ok(pidfd) = tree::pid(pid).and_then(|pid| Ok(rustix::process::pidfd_open(pid, PidfdFlags::empty())?))
-        else {
-            continue;
-        };
-        let left = Timespec::try_from(DISCONNECT.saturating_sub(begin.elapsed())).ok();
-        let _ = poll(&mut [PollFd::new(&pidfd, PollFlags::IN)], left.as_ref()); // The keeper kills it then.
+    for process in ending.into_iter().flat_map(ProcessHandle::open) {
+        // After an error or a time-out, the keeper kills it.
+        let _ = ProcessHandle::poll(&[&process], Vec::new(), DISCONNECT.saturating_sub(begin.elapsed()));
     }
 }
 

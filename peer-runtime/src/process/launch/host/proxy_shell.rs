@@ -9,7 +9,7 @@ use std::io;
 use std::path::Path;
 
 use crate::api::options::EnvValue;
-use crate::os::loader;
+use crate::os::{loader, processes};
 use crate::process::client;
 
 const SHELL: &str = "SHELL";
@@ -23,7 +23,7 @@ pub(super) fn variables() -> Vec<(OsString, EnvValue)> {
         return Vec::new();
     }
     let shell = env::var_os(SHELL).filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
-    let own = format!("/proc/{}/exe", std::process::id());
+    let own = processes::executable(std::process::id());
     vec![(SHELL.into(), EnvValue::Set(own.into())), (USER_SHELL.into(), EnvValue::Set(shell))]
 }
 

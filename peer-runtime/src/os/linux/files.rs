@@ -1,0 +1,48 @@
+//! Descriptors of other processes, and for other processes.
+
+use std::fs::{self, File, OpenOptions};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::PathBuf;
+
+use rustix::fs::OFlags;
+use rustix::net::RecvFlags;
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
+
+/// Opens a directory only to enter it, which needs no permission to read.
+pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
+/// Children do not inherit descriptors that are received with this flag.
+pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::CMSG_CLOEXEC;
+
+/// What a node needs in its environment for [`input_of_origin`].
+pub(crate) fn terminal_variable() -> Option<Vec<u8>> {
+    None
+}
+
+/// A path to the standard input of the origin, which has this pid.
+pub(crate) fn input_of_origin(pid: u32) -> PathBuf {
+    format!("/proc/{pid}/fd/0").into()
+}
+
+/// The descriptors that a process has open for writing. Each has its number, the name of its file, and a path that
+/// leads there even if the file is deleted.
+pub(crate) fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    // The permissions of such a link show how the file was opened.
+    let open = open.filter(|fd| fd.metadata().is_ok_and(|link| link.mode() & libc::S_IWUSR != 0));
+    open.filter_map(|fd| Some((fd.file_name().to_str()?.parse().ok()?, fs::read_link(fd.path()).ok()?, fd.path())))
+        .collect()
+}
+
+/// The standard error of the parent process, unless this process shares it.
+pub(crate) fn stderr_of_parent() -> Option<File> {
+    let parent = getppid()?;
+    let path = format!("/proc/{}/fd/2", parent.as_raw_nonzero());
+    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata("/proc/self/fd/2").ok()?);
+    if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
+        return None;
+    }
+    // A reopened file has its own offset, so the parent would overwrite the text. A socket cannot be reopened.
+    let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
+    let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
+    (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
+}

@@ -1,0 +1,54 @@
+//! Names and locks that processes share, and that end with their holder.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::net::{SocketAddr, UnixListener};
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::{CWD, Mode, mkfifoat};
+use rustix::io::Errno;
+
+/// Until a process that waits for a lock tries it again, although no event has said that it is free.
+pub(crate) const LOCK_RETRY: Duration = Duration::from_secs(1);
+
+/// A name that no other process of this network namespace holds: an abstract Unix socket.
+///
+/// The name is free when the last copy of the socket is closed, so its holder must not leave copies to forked children.
+#[derive(Debug)]
+pub(crate) struct NameLease {
+    _socket: UnixListener,
+}
+
+impl NameLease {
+    /// Takes a name of at most 107 bytes. The error is `AddrInUse` if it is held.
+    pub(crate) fn take(name: &[u8]) -> io::Result<Self> {
+        Ok(Self { _socket: UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)? })
+    }
+}
+
+/// Opens a file for `flock`, and makes it if it is missing.
+///
+/// A lock is a fifo. Its holder opens it for reading and writing, and takes a `flock` on it. A waiter opens it for
+/// reading, tries the lock, and then polls for the hang-up that the kernel reports when the last writer closes the
+/// fifo. A plain file has no such event, and a blocking `flock` waits for one file only and cannot be cancelled.
+///
+/// No release is missed. The holder unlocks before it closes, and the kernel does the same for a killed process. A
+/// waiter that tries is a writer for a moment: if it fails, another process holds the lock or closes the fifo later.
+/// A child that a test has forked keeps the fifo open without the lock, so a waiter also tries again from time to time.
+pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
+    let options = access.custom_flags(libc::O_NONBLOCK | libc::O_NOFOLLOW);
+    let fifo = loop {
+        match options.open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => match mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)
+            {
+                Ok(()) | Err(Errno::EXIST) => {}
+                Err(error) => return Err(error.into()),
+            },
+            opened => break opened?,
+        }
+    };
+    if fifo.metadata()?.file_type().is_fifo() { Ok(fifo) } else { Err(io::Error::other("it is not a fifo")) }
+}

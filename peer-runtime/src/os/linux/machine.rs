@@ -1,0 +1,46 @@
+//! The memory of this machine, and its core files.
+
+use std::fs;
+
+/// How many bytes new processes can use.
+pub(crate) fn available_memory() -> Option<u64> {
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
+    // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
+    // or `max`. The used part of the limit is not subtracted: most of it is cache, which the kernel can free.
+    let limit = read("/sys/fs/cgroup/memory.max").trim().parse().ok();
+    available(&read("/proc/meminfo")).into_iter().chain(limit).min()
+}
+
+/// `MemAvailable` of `/proc/meminfo`, which is in KiB.
+fn available(meminfo: &str) -> Option<u64> {
+    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
+    line.trim().trim_end_matches("kB").trim().parse::<u64>().ok()?.checked_mul(1 << 10)
+}
+
+/// How many processes the kernel has killed for lack of memory.
+pub(crate) fn out_of_memory_kills() -> u64 {
+    let kernel = fs::read_to_string("/proc/vmstat").unwrap_or_default();
+    kernel.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or_default()
+}
+
+/// Where the kernel writes core files, as core(5) describes.
+pub(crate) fn core_pattern() -> Option<String> {
+    Some(fs::read_to_string("/proc/sys/kernel/core_pattern").ok()?.trim_end().to_owned())
+}
+
+/// Whether the kernel is writing the core file of the process. It marks the process as exiting only afterwards.
+pub(crate) fn is_dumping_core(pid: u32) -> bool {
+    fs::read(format!("/proc/{pid}/status"))
+        .is_ok_and(|status| String::from_utf8_lossy(&status).contains("CoreDumping:\t1"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn available_memory_is_read_in_bytes() {
+        assert_eq!(available("MemTotal: 9 kB\nMemAvailable:   2048 kB\n"), Some(2 << 20));
+        assert_eq!(available("MemTotal: 9 kB\n"), None);
+    }
+}

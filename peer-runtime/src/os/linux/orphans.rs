@@ -1,0 +1,89 @@
+//! Keeps track of the descendants of peers. The keeper is a subreaper, and each descendant inherits a tag.
+
+use std::collections::{HashMap, HashSet};
+use std::{fs, io};
+
+use rustix::process::{Resource, Signal, getpid, getrlimit, parent_process_death_signal, set_child_subreaper};
+
+use crate::os::processes::{self, Seen};
+use crate::os::unix::process_tag::{self, ProcessTag};
+
+/// The descendants of peers that have lost their parents.
+pub(crate) struct Orphans {
+    /// The tags that were read. Until an orphan is reaped, its pid is not reused.
+    tags: HashMap<u32, Option<ProcessTag>>,
+}
+
+impl Orphans {
+    /// Makes this process, which must have only one thread, the parent of all orphans below it.
+    pub(crate) fn adopt() -> io::Result<Self> {
+        set_child_subreaper(Some(getpid()))
+            .map_err(|error| io::Error::other(format!("set_child_subreaper: {error}")))?;
+        Ok(Self { tags: HashMap::new() })
+    }
+
+    /// Notes a new peer. The kernel keeps track of its descendants.
+    pub(crate) fn track(&mut self, _: u32, _: ProcessTag) {}
+
+    /// Notes that a peer and all its descendants are gone.
+    pub(crate) fn untrack(&mut self, _: ProcessTag) {}
+
+    /// The orphans and the peers, including those that have ended.
+    pub(crate) fn list(&mut self) -> Vec<u32> {
+        fs::read_to_string("/proc/thread-self/children").map(|list| pids(&list)).unwrap_or_else(|_| {
+            let own = std::process::id();
+            processes::all().filter(|pid| Seen::read(*pid).is_some_and(|seen| seen.parent == own)).collect()
+        })
+    }
+
+    /// The tag of a listed process.
+    pub(crate) fn tag(&mut self, pid: u32) -> Option<ProcessTag> {
+        *self.tags.entry(pid).or_insert_with(|| tag(pid))
+    }
+
+    pub(crate) fn reaped(&mut self, pid: u32) {
+        self.tags.remove(&pid);
+    }
+}
+
+/// The children of all threads of `parent`. `None` if it is gone, or the kernel does not list them.
+pub(crate) fn listed_children(parent: u32) -> Option<Vec<u32>> {
+    let threads = fs::read_dir(format!("/proc/{parent}/task")).ok()?.flatten();
+    let lists: Vec<_> = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
+    (!lists.is_empty()).then(|| pids(&lists.join(" ")))
+}
+
+fn pids(list: &str) -> Vec<u32> {
+    list.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect()
+}
+
+/// The tag of a process: see [`process_tag`].
+fn tag(pid: u32) -> Option<ProcessTag> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    let line = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
+    // `unlimited` is no number.
+    line.split_ascii_whitespace().next()?.parse().ok()
+}
+
+pub(crate) fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
+    tag(pid).is_some_and(|tag| tags.contains(&tag))
+}
+
+/// Makes a tag from a random number.
+pub(crate) fn new_tag(number: u64) -> ProcessTag {
+    process_tag::make(number, getrlimit(Resource::Locks).maximum)
+}
+
+/// Whether this process descends from a peer. Then it has a tag.
+pub(crate) fn is_below_a_peer() -> bool {
+    let limit = getrlimit(Resource::Locks);
+    process_tag::is_tag(limit.current, limit.maximum)
+}
+
+/// Whether the kernel kills this process when its parent ends. Each thread has its own setting.
+pub(crate) fn dies_with_parent() -> bool {
+    parent_process_death_signal() == Ok(Some(Signal::KILL))
+}
+
+/// Kills a peer whose keeper is lost. The kernel has done that.
+pub(crate) fn kill_unkept(_: u32) {}

@@ -1,0 +1,69 @@
+//! The ports and routes of this network namespace.
+
+use std::ops::RangeInclusive;
+use std::{fs, io};
+
+use crate::util::name;
+
+/// Whether the kernel lists a UDP socket with this local port.
+pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
+    // A machine without IPv6 lacks the second table.
+    let tables = fs::read_to_string("/proc/net/udp")? + &fs::read_to_string("/proc/net/udp6").unwrap_or_default();
+    let port = format!(":{port:04X}");
+    Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
+}
+
+/// The ports of outgoing connections.
+pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
+    ephemeral(&fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?)
+}
+
+pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
+    reserved(&fs::read_to_string("/proc/sys/net/ipv4/ip_local_reserved_ports").unwrap_or_default())
+}
+
+/// Parses a range of ports: two numbers, with white space between them.
+fn ephemeral(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.trim().split_once(char::is_whitespace)?;
+    Some(first.parse().ok()?..=last.trim().parse().ok()?)
+}
+
+/// Parses the ports that the administrator reserved: `8080,9000-9010`.
+fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
+    let range = |text: &str| {
+        let (first, last) = text.split_once('-').unwrap_or((text, text));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    };
+    text.trim().split(',').filter_map(range).collect()
+}
+
+/// The interface that has the default route.
+pub(crate) fn default_interface() -> Option<String> {
+    default_route(&fs::read_to_string("/proc/net/route").ok()?).map(str::to_owned)
+}
+
+fn default_route(routes: &str) -> Option<&str> {
+    routes.lines().find_map(|route| {
+        let mut columns = route.split_whitespace();
+        columns.next().filter(|_| columns.next() == Some("00000000"))
+    })
+}
+
+/// A text that is equal in processes that share their loopback interface.
+pub(crate) fn network_identity() -> String {
+    let kernel = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
+    format!("{kernel}{}", fs::read_link("/proc/self/ns/net").unwrap_or_default().display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_kernel_formats_are_parsed() {
+        assert_eq!([ephemeral("32768\t60999\n"), ephemeral("")], [Some(32_768..=60_999), None]);
+        assert_eq!(reserved("20000,61000-61009\n"), [20_000..=20_000, 61_000..=61_009]);
+        assert_eq!(reserved("\n"), []);
+        assert_eq!(default_route("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"), Some("eth0"));
+    }
+}

@@ -1,0 +1,17 @@
+//! The back end for macOS and musl. It uses POSIX, `flock` and `/dev/fd`. `linux` documents the functions.
+
+mod absent;
+mod handle;
+mod leases;
+mod orphans;
+mod own_process;
+mod spawn;
+mod wakeups;
+
+pub(crate) use absent::*;
+pub(crate) use handle::ProcessHandle;
+pub(crate) use leases::{LOCK_RETRY, NameLease, open_lock};
+pub(crate) use orphans::{Orphans, has_tag, is_below_a_peer, kill_unkept, new_tag};
+pub(crate) use own_process::{allow_debugger, at_exit_with, input_of_origin, terminal_variable};
+pub(crate) use spawn::{OPEN_TO_ENTER, RECEIVE_PRIVATELY, SignalFd, block_signals, close_from, spawn};
+pub(crate) use wakeups::{Arrivals, Wakeups};

@@ -1,0 +1,81 @@
+//! What POSIX cannot do or tell. The book's page on platforms lists the consequences.
+
+use std::ffi::{CStr, CString};
+use std::fs::File;
+use std::io;
+use std::ops::RangeInclusive;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::path::PathBuf;
+
+// Crash handlers. The exit status still reports the crash.
+
+pub(crate) fn report_stack_overflow() {}
+pub(crate) fn watch_this_thread() {}
+pub(crate) fn announce_crashes(_: BorrowedFd<'static>) {}
+pub(crate) fn crash_is_seen() {}
+pub(crate) fn expect_exit() {}
+pub(crate) fn catch_crashes() {}
+pub(crate) fn save_last_words(_: CString, _: &'static OwnedFd) {}
+
+// Tuning.
+
+pub(crate) fn set_process_name(_: &CStr) {}
+pub(crate) fn set_session_priority(_: i32) {}
+pub(crate) fn acknowledge(_: &OwnedFd) {}
+
+// Facts that callers can do without.
+
+pub(crate) fn dies_with_parent() -> bool {
+    false
+}
+
+pub(crate) fn waits_of_main() -> Option<u64> {
+    None
+}
+
+pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {
+    None
+}
+
+pub(crate) fn available_memory() -> Option<u64> {
+    None
+}
+
+pub(crate) fn out_of_memory_kills() -> u64 {
+    0
+}
+
+pub(crate) fn core_pattern() -> Option<String> {
+    None
+}
+
+pub(crate) fn is_dumping_core(_: u32) -> bool {
+    false
+}
+
+pub(crate) fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+    Vec::new()
+}
+
+pub(crate) fn stderr_of_parent() -> Option<File> {
+    None
+}
+
+pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
+    None
+}
+
+pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
+    Vec::new()
+}
+
+pub(crate) fn is_listed_for_udp(_: u16) -> io::Result<bool> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+// Refusals.
+
+pub(crate) fn is_connected_to(_: &OwnedFd, _: u32) -> io::Result<bool> {
+    let why = "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
+    Err(io::Error::new(io::ErrorKind::Unsupported, why))
+}

@@ -1,0 +1,53 @@
+//! Signals and awaits a process that is not a child, by its pid and its start time.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, Timespec, poll};
+use rustix::io::{Errno, retry_on_intr};
+use rustix::process::{Signal, kill_process};
+
+use crate::os::processes::{self, Seen};
+
+/// No event reports the end of such a process. The interval between two checks grows between these bounds.
+const SHORTEST: Duration = Duration::from_millis(1);
+const LONGEST: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(crate) struct ProcessHandle(Seen);
+
+impl ProcessHandle {
+    pub(crate) const FACILITY: &str = "the process table";
+
+    pub(crate) fn open(pid: u32) -> io::Result<Self> {
+        Ok(Self(Seen::read(pid).ok_or(Errno::SRCH)?))
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
+        if self.has_ended() {
+            return Err(Errno::SRCH.into());
+        }
+        Ok(kill_process(processes::pid(self.0.pid)?, signal)?)
+    }
+
+    fn has_ended(&self) -> bool {
+        match Seen::read(self.0.pid) {
+            Some(now) => now.started != self.0.started || now.has_ended(),
+            // The read also fails for lack of descriptors.
+            None => processes::is_exiting(self.0.pid),
+        }
+    }
+
+    pub(crate) fn poll(processes: &[&Self], mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
+        let begin = Instant::now();
+        loop {
+            let interval = begin.elapsed().clamp(SHORTEST, LONGEST).min(limit.saturating_sub(begin.elapsed()));
+            retry_on_intr(|| poll(&mut polls, Timespec::try_from(interval).ok().as_ref()))?;
+            let ended = processes.iter().map(|process| process.has_ended());
+            let ready: Vec<bool> = polls.iter().map(|fd| !fd.revents().is_empty()).chain(ended).collect();
+            if ready.contains(&true) || begin.elapsed() >= limit {
+                return Ok(ready);
+            }
+        }
+    }
+}

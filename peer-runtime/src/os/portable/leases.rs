@@ -1,0 +1,53 @@
+//! Names and locks that the processes of one user share: files with a `flock`.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+
+use crate::os::unix::secure_dir;
+
+/// macOS cannot lock a fifo, and no event reports that a plain file is unlocked.
+pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(crate) struct NameLease {
+    path: PathBuf,
+    _file: File,
+}
+
+impl NameLease {
+    pub(crate) fn take(name: &[u8]) -> io::Result<Self> {
+        // Not in `TMPDIR`, because all runs must find the same directory.
+        let folder = PathBuf::from(format!("/tmp/peer-names-{}", rustix::process::geteuid().as_raw()));
+        secure_dir::create_or_open(&folder)?;
+        // A name may contain a slash, and a file system may ignore case.
+        let path = folder.join(name.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+        loop {
+            let file = File::create(&path)?;
+            flock(&file, FlockOperation::NonBlockingLockExclusive)
+                .map_err(|error| if error == Errno::WOULDBLOCK { Errno::ADDRINUSE } else { error })?;
+            // The last holder may have removed the file between the two calls.
+            let inode = file.metadata()?.ino();
+            if fs::metadata(&path).is_ok_and(|now| now.ino() == inode) {
+                return Ok(Self { path, _file: file });
+            }
+        }
+    }
+}
+
+impl Drop for NameLease {
+    fn drop(&mut self) {
+        // A file that stays is unlocked, so its name is free, too.
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
+pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
+    // A build for glibc on the same machine expects a fifo at `path`.
+    access.write(true).create(true).custom_flags(libc::O_NOFOLLOW).open(path.with_extension("lock"))
+}

@@ -1,0 +1,41 @@
+//! The exit and the terminal of this process.
+
+use std::ffi::{CStr, c_int, c_void};
+use std::path::PathBuf;
+
+use crate::os::unix::at_exit;
+use crate::util::mutex::Mutex;
+
+/// Names the terminal of the origin.
+const TERMINAL: &str = "PEER_TERMINAL";
+
+type ExitHandler = extern "C" fn(c_int, *mut c_void);
+
+/// POSIX does not tell an exit handler the status, so `run` always gets 0.
+pub(crate) fn at_exit_with(run: ExitHandler) {
+    static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
+    extern "C" fn run_latest() {
+        // In a forked child, the list may be locked for ever.
+        if let Some(run) = HANDLERS.try_lock().and_then(|mut handlers| handlers.pop()) {
+            run(0, std::ptr::null_mut());
+        }
+    }
+    HANDLERS.lock().push(run);
+    at_exit(run_latest);
+}
+
+pub(crate) fn allow_debugger() -> &'static str {
+    if cfg!(target_os = "macos") { "lldb" } else { "gdb" }
+}
+
+pub(crate) fn terminal_variable() -> Option<Vec<u8>> {
+    let mut name = [0_u8; 256];
+    // SAFETY: the call takes the size of the buffer.
+    let is_terminal = unsafe { libc::ttyname_r(libc::STDIN_FILENO, name.as_mut_ptr().cast(), name.len()) } == 0;
+    let name = CStr::from_bytes_until_nul(&name).ok().filter(|_| is_terminal)?;
+    Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
+}
+
+pub(crate) fn input_of_origin(_: u32) -> PathBuf {
+    std::env::var_os(TERMINAL).unwrap_or_default().into()
+}

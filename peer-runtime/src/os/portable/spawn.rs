@@ -1,0 +1,140 @@
+//! Spawns processes for the keeper, which has only one thread, and reports that one has ended.
+
+use std::convert::Infallible;
+use std::ffi::{CString, c_char, c_int};
+use std::io::{self, PipeReader, Read, Write};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, IntoRawFd, RawFd};
+use std::sync::atomic::{AtomicI32, Ordering};
+use std::{fs, ptr};
+
+use rustix::fs::OFlags;
+use rustix::io::{Errno, ioctl_fionbio};
+use rustix::net::RecvFlags;
+use rustix::{process, stdio};
+
+use super::orphans;
+use crate::os::unix::{SpawnPlan, Start, Step, exit_now};
+
+pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;
+/// [`spawn`] closes all descriptors anyway.
+pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
+
+/// No system has a higher signal number.
+const SIGNALS: c_int = 64;
+/// The writing end of [`SignalFd`].
+static CHILD_ENDED: AtomicI32 = AtomicI32::new(-1);
+
+#[derive(Debug)]
+pub(crate) struct SignalFd(PipeReader);
+
+impl AsFd for SignalFd {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+/// Blocks every signal but SIGCHLD, whose handler writes to a pipe.
+pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
+    extern "C" fn notify(_: c_int) {
+        // SAFETY: a handler may write. The keeper drains the pipe, so the call succeeds and leaves `errno` alone.
+        unsafe { libc::write(CHILD_ENDED.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
+    }
+    let (reader, writer) = io::pipe()?;
+    ioctl_fionbio(&reader, true).and(ioctl_fionbio(&writer, true))?;
+    CHILD_ENDED.store(writer.into_raw_fd(), Ordering::Relaxed);
+    // SAFETY: zeroes are a valid action and a valid set.
+    unsafe {
+        let (mut action, mut set): (libc::sigaction, libc::sigset_t) = std::mem::zeroed();
+        action.sa_sigaction = notify as *const () as usize;
+        action.sa_flags = libc::SA_RESTART | libc::SA_NOCLDSTOP;
+        libc::sigaction(libc::SIGCHLD, &raw const action, ptr::null_mut());
+        libc::sigfillset(&raw mut set);
+        libc::sigdelset(&raw mut set, libc::SIGCHLD);
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const set, ptr::null_mut());
+    }
+    Ok(SignalFd(reader))
+}
+
+pub(crate) fn close_from(_: &Start, first: u32) {
+    for fd in open_descriptors().unwrap_or_default().into_iter().filter(|fd| fd.unsigned_abs() >= first) {
+        // SAFETY: before main, nothing in this process owns one of them.
+        unsafe { libc::close(fd) };
+    }
+}
+
+fn open_descriptors() -> io::Result<Vec<RawFd>> {
+    Ok(fs::read_dir("/dev/fd")?.filter_map(|fd| fd.ok()?.file_name().to_str()?.parse().ok()).collect())
+}
+
+pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io::Error)> {
+    let failed = |error| (Step::Fork, error);
+    let tag = CString::new(orphans::variable(plan.tag)).unwrap_or_default();
+    let is_tag =
+        |variable: &CString| variable.as_bytes().split(|byte| *byte == b'=').next() == Some(orphans::TAGS.as_bytes());
+    let (args, env) = (pointers(plan.args), pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])));
+    // A successful `exec` closes the pipe. After a failure, it carries the step and the error.
+    let (mut outcome, mut report) = io::pipe().map_err(failed)?;
+    let mut unwanted = open_descriptors().map_err(failed)?;
+    unwanted.retain(|fd| *fd > libc::STDERR_FILENO && *fd != report.as_raw_fd());
+    // SAFETY: this process has one thread, and the child never returns from this function.
+    let pid = unsafe { libc::fork() };
+    if pid == 0 {
+        let Err((step, errno)) = prepare(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
+        // Fails if the keeper has ended.
+        let _ = postcard::to_stdvec(&(step, errno.raw_os_error())).map(|bytes| report.write_all(&bytes));
+        exit_now(127);
+    }
+    let child = u32::try_from(pid).map_err(|_| failed(io::Error::last_os_error()))?;
+    drop(report);
+    let mut bytes = Vec::new();
+    let problem = outcome.read_to_end(&mut bytes).ok().and_then(|_| postcard::from_bytes(&bytes).ok());
+    let Some((step, errno)) = problem else { return Ok(child) };
+    // SAFETY: a child of this process that is ending; nothing else waits for it.
+    unsafe { libc::waitpid(pid, ptr::null_mut(), 0) };
+    Err((step, io::Error::from_raw_os_error(errno)))
+}
+
+fn pointers<'a>(strings: impl IntoIterator<Item = &'a CString>) -> Vec<*const c_char> {
+    strings.into_iter().map(|text| text.as_ptr()).chain([ptr::null()]).collect()
+}
+
+/// Runs in the child.
+fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)> {
+    let [input, output, errors] = plan.standard;
+    let redirected = stdio::dup2_stdin(input).and(stdio::dup2_stdout(output)).and(stdio::dup2_stderr(errors));
+    redirected.and(process::setsid()).map_err(|errno| (Step::Fork, errno))?;
+    if let Err(errno) = process::fchdir(plan.directory)
+        && plan.directory_matters
+    {
+        return Err((Step::Directory, errno));
+    }
+    // Lowering the priority needs no permission.
+    let _ = process::setpriority_process(None, plan.nice);
+    // SAFETY: the calls take any number, and zeroes are an empty set. The child drops no owner of these descriptors.
+    unsafe {
+        // Signals that a parent ignored, as `nohup` does, would stay ignored.
+        for signal in 1..=SIGNALS {
+            libc::signal(signal, libc::SIG_DFL);
+        }
+        libc::sigprocmask(libc::SIG_SETMASK, &std::mem::zeroed(), ptr::null_mut());
+        for fd in unwanted {
+            libc::close(*fd);
+        }
+    }
+    Ok(())
+}
+
+/// Executes the first of `programs` that can be executed.
+fn execute(programs: &[CString], args: &[*const c_char], env: &[*const c_char]) -> Result<Infallible, (Step, Errno)> {
+    let mut refused = Errno::NOENT;
+    for program in programs {
+        // SAFETY: both lists have C strings, and end with a null pointer.
+        unsafe { libc::execve(program.as_ptr(), args.as_ptr(), env.as_ptr()) };
+        match Errno::from_io_error(&io::Error::last_os_error()) {
+            Some(Errno::NOENT | Errno::NOTDIR) | None => {}
+            Some(Errno::ACCESS) => refused = Errno::ACCESS,
+            Some(other) => return Err((Step::Execute, other)),
+        }
+    }
+    Err((Step::Execute, refused))
+}

@@ -1,0 +1,54 @@
+//! Wakes the threads that share a connection. Without epoll, more of them wake than have work.
+
+use std::io;
+use std::net::TcpStream;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::sync::{Condvar, PoisonError};
+
+use rustix::event::{PollFd, PollFlags, poll};
+
+use crate::util::mutex::Mutex;
+
+pub(crate) struct Wakeups {
+    is_due: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Wakeups {
+    pub(crate) fn new(_: BorrowedFd<'_>, _: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
+        Ok(Self { is_due: Mutex::new(true), changed: Condvar::new() })
+    }
+
+    pub(crate) fn wait(&self) {
+        *self.changed.wait_while(self.is_due.lock(), |is_due| !*is_due).unwrap_or_else(PoisonError::into_inner) = false;
+    }
+
+    pub(crate) fn wake(&self) {
+        *self.is_due.lock() = true;
+        self.changed.notify_one();
+    }
+
+    /// Wakes a thread at once. It then waits for the bytes in its read.
+    pub(crate) fn wake_on_input(&self) {
+        self.wake();
+    }
+
+    pub(crate) fn ignore_input(&self) {}
+}
+
+pub(crate) struct Arrivals;
+
+impl Arrivals {
+    pub(crate) fn new(_: &TcpStream) -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub(crate) fn wait(&self, stream: &TcpStream) -> io::Result<bool> {
+        let mut polls = [PollFd::new(stream, PollFlags::IN)];
+        poll(&mut polls, None)?;
+        Ok(polls[0].revents() != PollFlags::IN)
+    }
+
+    /// `poll` repeats an event by itself.
+    pub(crate) fn repeat(&self, _: &TcpStream) {}
+}
