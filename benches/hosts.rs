@@ -7,22 +7,10 @@
 use std::time::Instant;
 
 use peer::prelude::*;
-
-#[path = "../tests/programs/installed.rs"]
-#[allow(dead_code, clippy::unwrap_used, reason = "of the tests, which use the rest of it")]
-mod installed;
-#[path = "common/marks.rs"]
-#[allow(dead_code, reason = "other benches use the rest of it")]
-mod marks;
-#[path = "../tests/hosts/sshd.rs"]
-#[allow(dead_code, clippy::unwrap_used, reason = "of the tests, which use the rest of it")]
-mod sshd;
-#[path = "common/table.rs"]
-mod table;
-
-use marks::Mark;
-use sshd::Sshd;
-use table::Table;
+use support::bench::marks;
+use support::bench::marks::Mark;
+use support::bench::table::Table;
+use support::sshd::Sshd;
 
 /// How often a short time is measured.
 const ROUNDS: usize = 50;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::Outcome;
-use crate::table::Table;
+use support::bench::table::Table;
 
 const SOURCE: &str = include_str!("otp_figures.erl");
 /// The parts that `otp_figures.erl` measures.

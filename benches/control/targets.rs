@@ -1,6 +1,6 @@
 //! The targets of this bench.
 
-use crate::marks::{Mark, most};
+use support::bench::marks::{Mark, most};
 
 const fn least(text: &'static str, figure: &'static str, against: &'static str, factor: f64) -> Mark {
     Mark { text, figure, against: Some(against), factor, unit: "x", at_least: true }

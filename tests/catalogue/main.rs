@@ -14,5 +14,3 @@ mod panics;
 mod refused;
 mod score;
 mod several;
-#[path = "../it/support/process.rs"]
-mod support;

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, setrlimit};
-
-use crate::support::signal;
+use support::signal;
 
 async fn wait_for_commit() -> peer::Result {
     peer::eventually(Duration::from_millis(500), async || Err::<(), _>("2 of 3 have it")).await?;

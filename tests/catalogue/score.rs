@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use crate::innocent::INNOCENT;
-use crate::support::{Folder, command, run};
+use support::{Folder, command, run};
 
 /// What the report must say before its list of nodes.
 struct Way {

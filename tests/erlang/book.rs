@@ -2,8 +2,7 @@
 
 use peer::erlang::{self, Atom, Caller, Class, Erlang};
 use peer::prelude::*;
-
-use crate::installed::installed;
+use support::installed::installed;
 
 #[peer_test]
 async fn the_examples_are_those_of_the_book() {

@@ -2,9 +2,8 @@
 
 use peer::erlang::{Atom, Erlang, own_node};
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::support::*;
+use support::installed::installed;
+use support::*;
 
 fn options() -> StartOptions {
     StartOptions::new().connection(Connection::Distribution)

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use peer::erlang::{self, Erlang, Node, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{DEADLINE, command, example, run};
 
-use crate::installed::installed;
 use crate::peers::missing;
 use crate::sockets::listeners;
-use crate::support::{DEADLINE, command, example, run};
 
 fn executables() -> [PathBuf; 2] {
     [installed("erl", "erlang-base"), example("peer_node")]

@@ -4,18 +4,14 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 mod book;
+mod cluster;
 mod distribution;
-#[path = "../programs/installed.rs"]
-#[allow(dead_code, reason = "other targets use the rest of it")]
-mod installed;
 mod like_erl;
 mod origin;
 mod peers;
 mod prefix;
 mod releases;
 mod sockets;
-#[path = "../it/support/mod.rs"]
-#[allow(dead_code, unused_imports, unused_macros, reason = "other targets use the rest of it")]
-mod support;
+mod terms;
 
 peer::main!();

@@ -5,9 +5,8 @@ use std::time::{Duration, Instant};
 use peer::erlang::{Atom, Charlist, Class, Erlang, Pid, Term};
 use peer::prelude::*;
 use serde::Deserialize;
-
-use crate::installed::installed;
-use crate::support::{command, run};
+use support::installed::installed;
+use support::{command, run};
 
 mod data;
 mod hangs;

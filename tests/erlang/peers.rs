@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 
 use peer::erlang::{Erlang, Term};
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::support::{DEADLINE, example, says};
+use support::installed::installed;
+use support::{DEADLINE, example, says};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/erlang");
 

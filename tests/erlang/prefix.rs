@@ -5,11 +5,11 @@ use std::fs;
 
 use peer::erlang::{self, Atom, Erlang, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{DEADLINE, command, run, says, until};
 
-use crate::installed::installed;
 use crate::peers::missing;
 use crate::sockets::listeners;
-use crate::support::{DEADLINE, command, run, says, until};
 
 #[peer_test]
 async fn erl_runs_behind_a_shell() -> peer::Result {

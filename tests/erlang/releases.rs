@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use peer::erlang::{Erlang, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::says;
 
-use crate::installed::installed;
 use crate::origin::CONNECTIONS;
 use crate::sockets::listeners;
-use crate::support::says;
 
 /// Writes a project, and runs `tool release` in it.
 async fn build(tool: PathBuf, files: &[(&str, &str)]) -> peer::Result<PathBuf> {

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::suite::executable;
-use crate::support::{Folder, Ran, command, run, says};
+use support::suite::executable;
+use support::{Folder, Ran, command, run, says};
 
 /// Runs a test of `cases.rs`, and writes bundles to `directory`.
 fn case(exe: PathBuf, name: &str, directory: &Path) -> Ran {
@@ -23,7 +23,7 @@ fn entries(directory: &Path) -> Vec<String> {
 
 #[test]
 fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
-    for exe in [std::env::current_exe().unwrap(), executable("suite_main")] {
+    for exe in [executable("suite_main_stock"), executable("suite_main")] {
         let folder = Folder::new();
         let ran = case(exe, "cases::is_taken_down_by_a_peer", &folder.path("dumps")).failed();
         let text = ran.text();
@@ -67,7 +67,7 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
 #[test]
 fn output_that_was_shown_live_is_in_the_bundle_too() {
     let folder = Folder::new();
-    for exe in [std::env::current_exe().unwrap(), executable("suite_main")] {
+    for exe in [executable("suite_main_stock"), executable("suite_main")] {
         let mut command = command(exe);
         command.args(["--include-ignored", "--exact", "cases::fails_at_question_mark", "--nocapture"]);
         let ran = run(command.env("PEER_DUMP_DIR", folder.path("dumps"))).failed();

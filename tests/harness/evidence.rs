@@ -3,11 +3,10 @@
 use std::path::Path;
 
 use serde_json::Value;
-
-use crate::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
-use crate::runs::start;
-use crate::suite::{cargo, executable, suite};
-use crate::support::{Folder, run, says};
+use support::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
+use support::runs::start;
+use support::suite::{cargo, executable, suite};
+use support::{Folder, run, says};
 
 fn entry<'a>(summary: &'a Value, name: &str) -> Option<&'a Value> {
     summary["files"].as_array().unwrap().iter().find(|file| file["source"].as_str().unwrap().ends_with(name))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::{Folder, Ran, run};
+use support::{Folder, Ran, run};
 
 /// Runs a suite. Returns its output and its trace, without what differs from run to run.
 pub(crate) fn outcome(command: &mut Command) -> (Ran, String) {

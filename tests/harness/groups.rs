@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use crate::golden;
-use crate::suite::{executable, suite};
-use crate::support::{self, DEADLINE, Folder, Ran, command, run, within, without_harness};
 use rustix::process::{Pid, Signal};
+use support::suite::{executable, suite};
+use support::{DEADLINE, Folder, Ran, command, run, within, without_harness};
 
 fn groups(arguments: &[&str]) -> Command {
     suite("suite_groups", arguments)
@@ -44,11 +44,11 @@ fn missing_fixtures_are_reported_before_any_test_runs() {
     for arguments in [&["--list"][..], &[]] {
         let ran = run(&mut suite("suite_refused", arguments)).failed();
         for problem in [
-            "`wants_a_cluster` (tests/harness/suites/refused.rs:9:10) takes `&suite_refused::Cluster`, but no `init` hook above it returns one",
-            "a group can have only one `#[init_per_group]`: remove the one at tests/harness/suites/refused.rs:16:14 or at tests/harness/suites/refused.rs:21:14",
-            "`#[end_per_group]` (tests/harness/suites/refused.rs:27:18) is outside of any group: move it directly into a module with `#[peer_group]`",
-            "`weight` of the group at tests/harness/suites/refused.rs:35:5 reserves slots for the nodes of `#[init_per_group]`",
-            "`without_init::end_per_testcase` (tests/harness/suites/refused.rs:39:14) takes `&TestStatus`: write `TestStatus`",
+            "`wants_a_cluster` (tests/suites/refused.rs:9:10) takes `&suite_refused::Cluster`, but no `init` hook above it returns one",
+            "a group can have only one `#[init_per_group]`: remove the one at tests/suites/refused.rs:16:14 or at tests/suites/refused.rs:21:14",
+            "`#[end_per_group]` (tests/suites/refused.rs:27:18) is outside of any group: move it directly into a module with `#[peer_group]`",
+            "`weight` of the group at tests/suites/refused.rs:35:5 reserves slots for the nodes of `#[init_per_group]`",
+            "`without_init::end_per_testcase` (tests/suites/refused.rs:39:14) takes `&TestStatus`: write `TestStatus`",
             "`peer::main!(weight = 3)` reserves slots for the nodes of `#[init_per_suite]`",
         ] {
             ran.says(&[problem]);
@@ -137,7 +137,7 @@ fn a_panic_is_reported_with_its_test() {
     traced.says(&["  no quorum\n  of three\n  backtrace:\n", "suite_groups::panics::ask_for_a_quorum\n"]);
     assert!(!traced.text().contains("peer_runtime::"), "{}", traced.text());
     let shown = run(&mut groups(&["--exact", "panics::catches_it", "--nocapture"])).passed();
-    assert!(shown.stderr.contains("panicked at tests/harness/suites/groups/panics.rs:"), "{}", shown.stderr);
+    assert!(shown.stderr.contains("panicked at tests/suites/groups/panics.rs:"), "{}", shown.stderr);
 }
 
 #[test]
@@ -337,7 +337,7 @@ fn after_an_interrupt_an_end_hook_has_a_short_limit() {
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), "end_per_group");
     let ran = output(child);
     ran.says(&[
-        "`interrupted::its_end_hangs::end_per_group` (tests/harness/suites/groups/interrupted.rs:",
+        "`interrupted::its_end_hangs::end_per_group` (tests/suites/groups/interrupted.rs:",
         "s after the interrupt",
         "0 passed; 2 failed",
     ]);

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::golden;
-use crate::suite::{self, executable};
-use crate::support::{Folder, Ran, command, run, says, within, without_harness};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
+use support::suite::{self, executable};
+use support::{Folder, Ran, command, run, says, within, without_harness};
 
 /// The executable that runs under `peer::main!()`.
 fn suite() -> PathBuf {
@@ -132,7 +132,7 @@ fn hanging() -> PathBuf {
     executable("suite_hanging")
 }
 
-/// Returns the arguments that run these tests of `suites/hanging/crashing.rs`.
+/// Returns the arguments that run these tests of `tests/suites/hanging/crashing.rs`.
 fn crashing(tests: &[&str]) -> Vec<String> {
     let arguments = ["--ignored", "--exact", "--test-threads=1"].map(str::to_owned);
     arguments.into_iter().chain(tests.iter().map(|test| format!("crashing::{test}"))).collect()

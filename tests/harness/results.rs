@@ -1,13 +1,13 @@
 //! Runs both harnesses as a user does, and checks which tests run, what is printed, and the exit status.
 //!
-//! The cases are linked into this executable, which has the stock harness, and into `suite_main`, which runs under
+//! The cases are linked into `suite_main_stock`, which has the stock harness, and into `suite_main`, which runs under
 //! `peer::main!()`.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::suite::executable;
-use crate::support::{Ran, command, run, says};
+use support::suite::executable;
+use support::{Ran, command, run, says};
 
 /// The executable that runs under `peer::main!()`.
 fn suite() -> PathBuf {
@@ -15,7 +15,7 @@ fn suite() -> PathBuf {
 }
 
 fn stock() -> PathBuf {
-    std::env::current_exe().unwrap()
+    executable("suite_main_stock")
 }
 
 fn harness(exe: PathBuf, arguments: &[&str]) -> Command {
@@ -36,8 +36,8 @@ fn case(name: &str) -> [Ran; 2] {
 
 /// Returns the file and line where the cases have this text.
 fn place(text: &str) -> String {
-    let line = include_str!("suites/cases/cases.rs").lines().position(|line| line.contains(text)).unwrap();
-    format!("tests/harness/suites/cases/cases.rs:{}:", line + 1)
+    let line = include_str!("../suites/cases/cases.rs").lines().position(|line| line.contains(text)).unwrap();
+    format!("tests/suites/cases/cases.rs:{}:", line + 1)
 }
 
 const PASSING: [&str; 5] =
@@ -298,7 +298,7 @@ fn a_group_with_hooks_needs_a_harness_or_a_process_of_its_own() {
     run(&mut harness(suite(), &arguments)).passed();
     run(&mut harness(stock(), &arguments)).failed().says(&[
         // The report names the line of the test, not a line of this crate.
-        "panicked at tests/harness/suites/cases/cases.rs:",
+        "panicked at tests/suites/cases/cases.rs:",
         "stock libtest does not support",
         "[[test]]\nname = \"harness\"\nharness = false\n",
         "peer::main!();",

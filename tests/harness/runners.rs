@@ -3,8 +3,8 @@
 
 mod endings;
 
-use crate::runs::{interrupted, interrupted_twice, own, own_with, says_where_they_were, stock, stock_with};
-use crate::support::Folder;
+use support::Folder;
+use support::runs::{interrupted, interrupted_twice, own, own_with, says_where_they_were, stock, stock_with};
 
 #[test]
 fn under_stock_libtest_other_tests_finish_and_a_hanging_test_is_named() {
@@ -67,11 +67,11 @@ fn an_interrupt_stops_peer_main_despite_blocked_threads() {
     for group in ["", "::two", "::two::three", "::two::three::four"] {
         let end = format!("hanging::ends_block{group}::end_per_group");
         ran.says(&[&format!("test {end} ... FAILED (timed out after ")]);
-        ran.says(&[&format!("`{end}` (tests/harness/suites/hanging/hanging.rs:")]);
+        ran.says(&[&format!("`{end}` (tests/suites/hanging/hanging.rs:")]);
     }
     let end = "`hanging::ends_block::two::three::four::end_per_testcase`";
     ran.says(&[
-        &format!("{end} (tests/harness/suites/hanging/hanging.rs:"),
+        &format!("{end} (tests/suites/hanging/hanging.rs:"),
         &format!("the thread of {end} was still blocked "),
     ]);
     ran.says(&["interrupted: the results so far", "test result: FAILED. 0 passed; 5 failed"]);

@@ -1,11 +1,11 @@
 //! A skip is visible, and `PEER_FAIL_ON_SKIP` turns it into a failure. `tests/programs` checks the same under nextest.
 
-use crate::suite::{executable, suite};
-use crate::support::{command, run};
+use support::suite::{executable, suite};
+use support::{command, run};
 
 #[test]
 fn a_skip_shows_its_reason_and_fails_on_request() {
-    let (stock, tun) = (std::env::current_exe().unwrap(), "there is no tun device here");
+    let (stock, tun) = (executable("suite_main_stock"), "there is no tun device here");
     for (exe, test, why) in [
         (&stock, "cases::skips_itself", tun),
         (&stock, "rounds::skips_once", "not twice"),

@@ -1,65 +1,18 @@
 //! Checks the budget of nodes that test executables share: how many nodes run at once.
 
-/// Groups that reserve slots. nextest runs them from this target, which has the stock harness.
-#[path = "suites/weights/weights.rs"]
-mod weights;
-
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use peer::prelude::*;
-
-use crate::budget::{BUDGET, RUNS, budgeted, fill_the_budget, holding, most_nodes_of};
-use crate::suite::executable;
-use crate::support::{Folder, command, run};
-
-/// The tests that the executables run. They need different numbers of slots, up to the whole budget.
-mod suite {
-    use super::weights::works;
-    use super::*;
-
-    async fn work(nodes: &Nodes) -> peer::Result {
-        let mut calls = tokio::task::JoinSet::new();
-        for node in nodes {
-            calls.spawn(node.call(works, ()));
-        }
-        while let Some(worked) = calls.join_next().await {
-            worked??;
-        }
-        Ok(())
-    }
-
-    #[peer_test(nodes = 1)]
-    #[ignore = "run by the tests of this file"]
-    async fn one(nodes: Nodes) -> peer::Result {
-        work(&nodes).await
-    }
-
-    #[peer_test(nodes = 2)]
-    #[ignore = "run by the tests of this file"]
-    async fn two(nodes: Nodes) -> peer::Result {
-        work(&nodes).await
-    }
-
-    #[peer_test(nodes = 3)]
-    #[ignore = "run by the tests of this file"]
-    async fn three(nodes: Nodes) -> peer::Result {
-        work(&nodes).await
-    }
-
-    #[peer_test(nodes = 4)]
-    #[ignore = "run by the tests of this file"]
-    async fn four(nodes: Nodes) -> peer::Result {
-        work(&nodes).await
-    }
-}
+use support::budget::{BUDGET, RUNS, budgeted, fill_the_budget, holding, most_nodes_of};
+use support::suite::executable;
+use support::{Folder, command, run};
 
 #[test]
 fn four_executables_share_one_budget() {
     fill_the_budget(|| {
         let commands = (0..4).map(|_| {
-            let mut command = command(std::env::current_exe().unwrap());
-            command.args(["--ignored", "slots::suite::", "--test-threads=4"]);
+            let mut command = command(executable("suite_weights_stock"));
+            command.args(["--ignored", "sized::", "--test-threads=4"]);
             command
         });
         commands.collect()
@@ -72,8 +25,8 @@ fn nodes_of_groups_are_in_the_budget_of_all_executables() {
     fill_the_budget(|| {
         let mut commands: Vec<Command> =
             ["suite_weights", "suite_weights", "suite_held"].map(|target| holding(target, &["--skip=heavy"])).into();
-        let mut stock = command(std::env::current_exe().unwrap());
-        stock.args(["--ignored", "slots::suite::", "--test-threads=4"]);
+        let mut stock = command(executable("suite_weights_stock"));
+        stock.args(["--ignored", "sized::", "--test-threads=4"]);
         commands.push(stock);
         commands
     });
@@ -109,7 +62,7 @@ fn tests_of_a_group_use_slots_that_the_group_leaves() {
 fn a_missing_budget_is_reported_once_and_tests_run() {
     let folder = Folder::new();
     symlink("/", folder.path("peer")).unwrap();
-    let stock = (std::env::current_exe().unwrap(), ["--include-ignored", "slots::suite::", "--nocapture"]);
+    let stock = (executable("suite_weights_stock"), ["--include-ignored", "sized::", "--nocapture"]);
     let own = (executable("suite_main"), ["--exact", "cases::passes", "--test-threads=1"]);
     for (exe, arguments) in [stock, own] {
         let ran = run(budgeted(command(exe).args(arguments), &folder.path(""))).passed();

@@ -2,8 +2,7 @@
 //! have its whole output.
 
 use crate::golden;
-use crate::suite::suite;
-use crate::support;
+use support::suite::suite;
 
 /// Runs the suite. `chosen` names a hook or a test, and what it does, such as `nested hangs`.
 fn compare(chosen: &str, passes: bool) {

@@ -4,12 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 
 use peer::prelude::*;
+use support::installed::installed;
+use support::sshd::Sshd;
+use support::*;
 
 use crate::docker::Image;
-use crate::installed::installed;
 use crate::prefix;
-use crate::sshd::Sshd;
-use crate::support::*;
 
 #[remote]
 fn listen(at: Option<SocketAddr>) -> SocketAddr {

@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use peer::prelude::*;
+use support::sshd::Sshd;
+use support::*;
 
-use crate::same;
-use crate::sshd::Sshd;
-use crate::support::*;
+use crate::checks;
 
 /// How long either side may take to notice.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 async fn both_sides_notice_a_cut() -> peer::Result {
     let sshd = Sshd::start_behind_a_cable()?;
     let peer = ct_peer!({ on: sshd.host("hu"), peer_down: PeerDown::Continue }).await?;
-    let there = peer.call(same::pid, ()).await?;
+    let there = peer.call(checks::pid, ()).await?;
     sshd.cut();
     let at = Instant::now();
     let reason = peer.gone().await;

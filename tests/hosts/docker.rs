@@ -3,13 +3,13 @@
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
+use support::installed::installed;
+use support::*;
 
-use crate::installed::installed;
 use crate::kills::{self, Origin};
 use crate::machine::wrap;
-use crate::support::*;
 use crate::survivors::drive;
-use crate::{placed, same};
+use crate::{checks, placed};
 
 /// An image without a file.
 pub(crate) struct Image {
@@ -127,7 +127,7 @@ mod in_docker {
 
     #[peer_test]
     async fn all_works(image: &Image) -> peer::Result {
-        same::works(image.host()).await
+        checks::works(image.host()).await
     }
 
     #[peer_test]
@@ -151,7 +151,7 @@ mod in_docker {
 
     #[peer_test]
     async fn reports_begin_with_the_line(image: &Image) {
-        same::reports_begin_with_the_line(&[image.name()]);
+        checks::reports_begin_with_the_line(&[image.name()]);
     }
 
     #[peer_test]
@@ -161,7 +161,7 @@ mod in_docker {
 
     #[peer_test]
     async fn a_server_runs(image: &Image) -> peer::Result {
-        same::runs_a_server(image.host()).await
+        checks::runs_a_server(image.host()).await
     }
 
     #[peer_test]

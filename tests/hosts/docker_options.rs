@@ -3,19 +3,19 @@
 use std::path::Path;
 
 use peer::prelude::*;
+use support::*;
 
+use crate::checks;
 use crate::docker::{Image, docker, labelled};
 use crate::kills::{self, Origin};
-use crate::same;
-use crate::support::*;
 use crate::survivors::{drive, host_of_variables};
 
 #[peer_test]
 #[ignore = "run by `arguments_come_before_the_variables_and_the_directory_of_the_test`"]
 async fn driven() -> peer::Result {
     let peer = ct_peer!({ on: host_of_variables()? }).await?;
-    assert_eq!(peer.call(same::variable, ("RUST_LOG".to_owned(),)).await?.unwrap(), "container");
-    assert_eq!(peer.call(same::directory, ()).await?.0, Path::new("/srv"));
+    assert_eq!(peer.call(checks::variable, ("RUST_LOG".to_owned(),)).await?.unwrap(), "container");
+    assert_eq!(peer.call(checks::directory, ()).await?.0, Path::new("/srv"));
     Ok(())
 }
 
@@ -53,9 +53,9 @@ mod with_an_image {
     async fn the_library_path_of_the_image_stays(image: &Image) -> peer::Result {
         let name = || ("LD_LIBRARY_PATH".to_owned(),);
         let node = ct_peer!({ on: image.host() }).await?;
-        assert_eq!(node.call(same::variable, name()).await?.unwrap(), "/opt/lib");
+        assert_eq!(node.call(checks::variable, name()).await?.unwrap(), "/opt/lib");
         let node = ct_peer!({ on: image.host(), env: [("LD_LIBRARY_PATH", "/mine")] }).await?;
-        assert_eq!(node.call(same::variable, name()).await?.unwrap(), "/mine");
+        assert_eq!(node.call(checks::variable, name()).await?.unwrap(), "/mine");
         let program = ct_peer!({ on: image.host(), program: "/busybox", args: ["env"] }).await?;
         program.wait_for_line("LD_LIBRARY_PATH=/opt/lib").await?;
         Ok(())
@@ -75,7 +75,7 @@ mod with_an_image {
     #[peer_test]
     async fn a_server_runs_without_a_usable_tmp(image: &Image) -> peer::Result {
         for flag in ["--read-only", "--user=4711", "--tmpfs=/tmp"] {
-            same::runs_a_server(image.host().args([flag])).await?;
+            checks::runs_a_server(image.host().args([flag])).await?;
         }
         Ok(())
     }

@@ -3,10 +3,10 @@
 use std::process::Command;
 
 use peer::prelude::*;
+use support::sshd::Sshd;
+use support::*;
 
 use crate::docker::Image;
-use crate::sshd::Sshd;
-use crate::support::*;
 use crate::survivors::{drive, host_of_variables};
 
 /// The verdict of a test whose node may start a moment later.
@@ -94,7 +94,7 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
     let failed = tokio::spawn(ct_peer!({ on: babble }));
     // The I/O thread is free for others.
     for _ in 0..100 {
-        other.call(crate::same::pid, ()).await?;
+        other.call(crate::checks::pid, ()).await?;
     }
     says(failed.await?.unwrap_err(), &["ended: exit status 7"]);
     Ok(())
@@ -104,7 +104,7 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
 async fn a_missing_client_has_its_hint() -> peer::Result {
     let folder = priv_dir()?;
     for program in ["sh", "timeout", "date", "grep"] {
-        std::os::unix::fs::symlink(crate::installed::installed(program, "coreutils"), folder.join(program))?;
+        std::os::unix::fs::symlink(support::installed::installed(program, "coreutils"), folder.join(program))?;
     }
     for (host, client) in [("ssh:db", "ssh"), ("docker:db", "docker"), ("srun", "srun"), ("kubectl:db.yaml", "kubectl")]
     {

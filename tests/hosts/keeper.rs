@@ -2,19 +2,19 @@
 
 use peer::prelude::*;
 use rustix::process::{Pid, Resource, Rlimit, kill_process, prlimit};
+use support::*;
 
-use crate::support::*;
 use crate::survivors::drive;
-use crate::{prefix, same};
+use crate::{checks, prefix};
 
 async fn reports_its_error(host: Host) -> peer::Result {
     let peer = ct_peer!({ on: host }).await?;
-    let keeper = Pid::from_raw(parent(peer.call(same::pid, ()).await?).unwrap().cast_signed()).unwrap();
+    let keeper = Pid::from_raw(parent(peer.call(checks::pid, ()).await?).unwrap().cast_signed()).unwrap();
     // `poll` refuses more descriptors than this limit.
     prlimit(Some(keeper), Resource::Nofile, Rlimit { current: Some(1), maximum: Some(1) })?;
     let _ = kill_process(keeper, rustix::process::Signal::CHILD); // Wakes it, unless it has failed already.
     assert_eq!(peer.gone().await, Reason::KeeperLost);
-    says(peer.call(same::pid, ()).await.unwrap_err(), &["the keeper failed: poll: Invalid argument"]);
+    says(peer.call(checks::pid, ()).await.unwrap_err(), &["the keeper failed: poll: Invalid argument"]);
     Ok(())
 }
 

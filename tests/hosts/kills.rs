@@ -9,8 +9,8 @@ use std::time::Instant;
 use peer::prelude::*;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use support::*;
 
-use crate::support::*;
 use crate::survivors::{host_of_variables, select};
 
 const STARTED: &str = "the node has started";

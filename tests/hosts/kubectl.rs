@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
+use support::installed::{installed, installed_by};
+use support::sshd::needs_root;
+use support::*;
 
 use crate::failures::{FAILED, INFRASTRUCTURE, fails};
-use crate::installed::{installed, installed_by};
 use crate::kills;
 use crate::machine::wrap_in;
 use crate::placed;
-use crate::sshd::needs_root;
-use crate::support::*;
 use crate::survivors::drive;
 
 const INSTALL: &str = "install etcd, kubernetes-server, kubernetes-node and kubernetes-client from conda-forge";
@@ -89,7 +89,7 @@ mod in_kubernetes {
     #[peer_test(weight = 4)]
     async fn all_works_in_pods_from_a_template(cluster: &Cluster) -> peer::Result {
         let template = cluster.template("", BUSYBOX)?;
-        run(cluster.configure(&mut drive("same::driven::all_works", &template, &["--namespace=lab"]))).passed();
+        run(cluster.configure(&mut drive("checks::driven::all_works", &template, &["--namespace=lab"]))).passed();
         Ok(())
     }
 
@@ -143,7 +143,7 @@ mod in_kubernetes {
     async fn an_origin_is_killed_after_its_template_is_gone(cluster: &Cluster) -> peer::Result {
         let template = cluster.template("labels: {case: gone}", BUSYBOX)?;
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--exact", "unchanged::calls::reach_all"]).env("PEER_PLACEMENT", &template);
+        command.args(["--exact", "placed_suite::calls::reach_all"]).env("PEER_PLACEMENT", &template);
         let mut origin = cluster.configure(without_harness(&mut command)).stdout(Stdio::null()).spawn()?;
         let pods = || cluster.kubectl(&["get", "pods", "--selector=case=gone", "--output=name"]);
         peer::eventually(DEADLINE, async || !pods().is_empty()).await?;

@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use crate::support::*;
+use support::*;
 
 /// Returns a `PATH` in which `program` first runs `script`, and then the real program of `path`.
 pub(crate) fn wrap_in(path: &str, program: &str, script: &str) -> peer::Result<String> {

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use crate::support::*;
+use support::*;
 
 /// The line of each test: its name and its verdict.
 fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> BTreeSet<String> {
     let mut command = command(std::env::current_exe().unwrap());
-    command.args(["unchanged::", "--include-ignored"]).env("PEER_PLACEMENT", placement);
+    command.args(["placed_suite::", "--include-ignored"]).env("PEER_PLACEMENT", placement);
     let ran = run(set(&mut command)).failed();
     // Other lines say that a test takes long.
-    let is_verdict = |line: &&str| line.starts_with("test unchanged::") && line.contains(" ... ");
+    let is_verdict = |line: &&str| line.starts_with("test placed_suite::") && line.contains(" ... ");
     let verdicts: BTreeSet<_> = ran.stdout.lines().filter(is_verdict).map(str::to_owned).collect();
     assert_eq!(verdicts.len(), 41, "{}", ran.text());
     verdicts

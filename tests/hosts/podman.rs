@@ -1,12 +1,12 @@
 //! Nodes in containers of a real Podman. The image is empty.
 
 use peer::prelude::*;
+use support::installed::installed;
+use support::*;
 
 use crate::docker::Image;
 use crate::failures::{FAILED, fails};
-use crate::installed::installed;
 use crate::kills;
-use crate::support::*;
 use crate::survivors::drive;
 
 /// Podman's defaults need a unified tree of control groups, and the right to raise limits.
@@ -25,7 +25,7 @@ mod in_podman {
 
     #[peer_test]
     async fn all_works(image: &Image) {
-        run(&mut drive("same::driven::all_works", &image.name(), &ARGS)).passed();
+        run(&mut drive("checks::driven::all_works", &image.name(), &ARGS)).passed();
     }
 
     #[peer_test]

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use peer::prelude::*;
+use support::{command, run, says};
 
-use crate::same;
-use crate::support::{command, run, says};
+use crate::checks;
 
 /// Runs the relay in an environment with a cache of its own.
 pub(crate) fn here() -> peer::Result<Host> {
@@ -21,7 +21,7 @@ async fn an_argument_of_a_test_names_the_host(nodes: Nodes) {
 
 #[peer_test]
 async fn all_works_behind_a_prefix() -> peer::Result {
-    same::works(here()?).await
+    checks::works(here()?).await
 }
 
 #[remote]

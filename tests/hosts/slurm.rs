@@ -5,13 +5,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use peer::prelude::*;
+use support::installed::installed;
+use support::sshd::needs_root;
+use support::*;
 
-use crate::installed::installed;
 use crate::kills::{self, Origin};
 use crate::machine::wrap;
 use crate::placed;
-use crate::sshd::needs_root;
-use crate::support::*;
 use crate::survivors::drive;
 
 pub(crate) struct Slurm {
@@ -113,7 +113,7 @@ mod in_slurm {
 
     #[peer_test]
     async fn all_works(slurm: &Slurm) -> peer::Result {
-        run(drive("same::driven::all_works", "srun", &["--quiet"]).env("SLURM_CONF", slurm.configuration())).passed();
+        run(drive("checks::driven::all_works", "srun", &["--quiet"]).env("SLURM_CONF", slurm.configuration())).passed();
         Ok(())
     }
 

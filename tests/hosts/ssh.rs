@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use peer::prelude::*;
 use rustix::process::{Pid, Signal as Native, kill_process};
+use support::sshd::Sshd;
+use support::*;
 
-use crate::sshd::Sshd;
-use crate::support::*;
-use crate::{placed, same, survivors};
+use crate::{checks, placed, survivors};
 
 /// A test that passes, and one that fails.
 mod driven {
@@ -18,14 +18,14 @@ mod driven {
     #[ignore = "run by `a_failed_test_keeps_its_directory_there`"]
     async fn passes() -> peer::Result {
         let peer = ct_peer!({ on: survivors::host_of_variables()?, own_dir: true }).await?;
-        Ok(peer.call(same::write, ("data".to_owned(), "41".to_owned())).await?)
+        Ok(peer.call(checks::write, ("data".to_owned(), "41".to_owned())).await?)
     }
 
     #[peer_test]
     #[ignore = "run by `a_failed_test_keeps_its_directory_there`"]
     async fn fails() -> peer::Result {
         let peer = ct_peer!({ on: survivors::host_of_variables()?, own_dir: true }).await?;
-        peer.call(same::write, ("data".to_owned(), "42".to_owned())).await?;
+        peer.call(checks::write, ("data".to_owned(), "42".to_owned())).await?;
         panic!("a row is missing")
     }
 }
@@ -41,19 +41,19 @@ mod behind_ssh {
 
     #[peer_test]
     async fn all_works_for_a_user_with_bash(sshd: &Sshd) -> peer::Result {
-        same::works(sshd.host("hu")).await
+        checks::works(sshd.host("hu")).await
     }
 
     #[peer_test]
     async fn all_works_for_a_user_with_dash(sshd: &Sshd) -> peer::Result {
-        same::works(sshd.host("hd")).await
+        checks::works(sshd.host("hd")).await
     }
 
     #[peer_test]
     async fn a_killed_node_is_down_at_once_though_its_child_holds_its_output(sshd: &Sshd) -> peer::Result {
         let peer = ct_peer!({ on: sshd.host("hu"), peer_down: PeerDown::Continue }).await?;
         peer.call(survivors::start_children, ("100001".to_owned(),)).await?;
-        let there = Pid::from_raw(peer.call(same::pid, ()).await?.cast_signed()).unwrap();
+        let there = Pid::from_raw(peer.call(checks::pid, ()).await?.cast_signed()).unwrap();
         let at = Instant::now();
         kill_process(there, Native::KILL)?;
         assert_eq!(peer.gone().await, Reason::Killed(9));
@@ -90,7 +90,7 @@ mod behind_ssh {
 
     #[peer_test]
     async fn reports_begin_with_the_line(sshd: &Sshd) {
-        same::reports_begin_with_the_line(&sshd.parts("hu"));
+        checks::reports_begin_with_the_line(&sshd.parts("hu"));
     }
 
     #[peer_test]
@@ -100,7 +100,7 @@ mod behind_ssh {
 
     #[peer_test]
     async fn a_server_runs(sshd: &Sshd) -> peer::Result {
-        same::runs_a_server(sshd.host("hu")).await
+        checks::runs_a_server(sshd.host("hu")).await
     }
 
     #[peer_test]

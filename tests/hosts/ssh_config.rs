@@ -5,11 +5,11 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 
 use peer::prelude::*;
+use support::sshd::Sshd;
+use support::*;
 
 use crate::kills::Origin;
 use crate::machine::wrap;
-use crate::sshd::Sshd;
-use crate::support::*;
 use crate::survivors::drive;
 
 /// Writes a configuration, and returns the argument that selects it.

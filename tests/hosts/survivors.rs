@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use peer::prelude::*;
 use rand::RngExt as _;
 use rustix::process::{Pid, Signal as Native, kill_process};
-
-use crate::support::*;
+use support::*;
 
 /// What ends first.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use peer::prelude::*;
+use support::installed::installed;
+use support::sshd::needs_root;
+use support::*;
 
-use crate::installed::installed;
-use crate::same;
-use crate::sshd::needs_root;
-use crate::support::*;
+use crate::checks;
 
 /// A host with an empty cache. `script` changes the host, and runs `"$@"`.
 fn host(script: &str) -> peer::Result<Host> {
@@ -46,8 +46,8 @@ async fn a_host_that_has_the_libraries_gets_only_the_compressed_executable() -> 
 #[peer_test]
 async fn a_host_that_lacks_a_library_gets_it() -> peer::Result {
     let host = host(&format!("mount --bind /dev/null {}; exec \"$@\"", library()?))?;
-    same::works(host.clone()).await?;
-    same::runs_a_server(host).await
+    checks::works(host.clone()).await?;
+    checks::runs_a_server(host).await
 }
 
 #[peer_test]
@@ -88,7 +88,7 @@ async fn a_user_without_a_home_has_a_temporary_cache() -> peer::Result {
 async fn a_server_runs_with_a_noexec_tmp_and_a_read_only_one_has_its_hint() -> peer::Result {
     let with = |option| host(&format!("mkdir -p tmp; mount -t tmpfs -o {option} tmpfs tmp; TMPDIR=$0/tmp exec \"$@\""));
     says(ct_peer!({ on: with("ro")? }).await.unwrap_err(), &["Read-only file system", "set TMPDIR there"]);
-    same::runs_a_server(with("noexec")?).await
+    checks::runs_a_server(with("noexec")?).await
 }
 
 #[peer_test]

@@ -15,9 +15,8 @@ use std::time::Duration;
 use peer::prelude::*;
 use peer::{Barrier, Call};
 use serde::{Deserialize, Serialize};
+use support::*;
 use tokio::task::JoinHandle;
-
-use crate::support::*;
 
 /// Who takes part in a barrier.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

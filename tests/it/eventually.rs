@@ -4,8 +4,7 @@ use std::cell::Cell;
 use std::future::pending;
 
 use peer::prelude::*;
-
-use crate::support::{DEADLINE, says};
+use support::{DEADLINE, says};
 
 /// A time-out for tests that wait until it expires.
 const SHORT: Duration = Duration::from_millis(30);

@@ -1,17 +1,8 @@
-//! Test bodies that run in every node: what they can use there, and how the stock harness reports a failing one.
-//!
-//! tests/harness/groups.rs runs the same cases under `peer::main!()`.
-
-#[path = "../harness/suites/groups/everywhere.rs"]
-mod cases;
+//! What a test body that runs in every node can use there.
 
 use std::collections::BTreeSet;
 
-use crate::support::{self, Ran, command, run};
 use peer::prelude::*;
-
-/// The cases call this. Only tests/harness/groups.rs reads what they trace.
-fn trace(_: &str) {}
 
 #[peer_test(nodes = 3, everywhere)]
 async fn each_rank_is_a_process_and_knows_the_others(rank: Rank) -> peer::Result {
@@ -126,82 +117,4 @@ async fn peers_of_a_rank_end_with_it(rank: Rank) -> peer::Result {
 #[should_panic(expected = "rank 2 does not exist: the test has 2 ranks, from 0 to 1")]
 async fn ranks_out_of_range_are_refused(rank: Rank) {
     rank.send(2, "anything", 1);
-}
-
-/// Runs one of the cases under the stock harness.
-fn case(name: &str) -> Ran {
-    let mut command = command(std::env::current_exe().unwrap());
-    run(command.args(["--include-ignored", "--exact", &format!("everywhere::cases::{name}")]))
-}
-
-#[test]
-fn the_first_cause_is_reported_with_its_rank() {
-    case("fails_in_one_rank").failed().says(&[
-        "failed in rank 1, `it-everywhere-cases-fails_in_one_rank-",
-        "harness/suites/groups/everywhere.rs:",
-        "invalid digit found in string",
-        "rank 1: about to fail",
-        "3 nodes:",
-        "at barrier:   `all`",
-        "ranks 0 and 2 had not finished",
-    ]);
-    case("panics_in_one_rank").failed().says(&[
-        "failed in rank 1, `it-everywhere-cases-panics_in_one_rank-",
-        "harness/suites/groups/everywhere.rs:",
-        "three are a quorum",
-        "remote backtrace:",
-        "panics_in_one_rank",
-        "output of all nodes:",
-    ]);
-    case("aborts_in_one_rank").failed().says(&["failed in rank 0", "went down: killed by signal 6 (SIGABRT)"]);
-    case("exits_in_one_rank").failed().says(&["failed in rank 1", "went down: exit status 0"]);
-}
-
-#[test]
-fn a_symptom_does_not_replace_the_first_cause() {
-    for (name, cause) in [
-        ("panics_first", "this is the cause"),
-        ("returns_first", "this is the cause"),
-        ("aborts_first", "went down: killed by signal 6 (SIGABRT)"),
-    ] {
-        let ran = case(name).failed();
-        ran.says(&["failed in rank 0, `", cause, "then rank 1, `", "`, failed: the connection was lost"]);
-    }
-}
-
-#[test]
-fn a_trap_says_which_ranks_still_run_and_where_they_wait() {
-    let ran = case("hangs_in_one_rank").failed();
-    ran.says(&["timed out after 2s", "at barrier:   `end`"]);
-    ran.says(&["in call:      `it::everywhere::cases::hangs_in_one_rank (rank 1)`"]);
-    ran.says(&["in call:      `it::everywhere::cases::hangs_in_one_rank (rank 2)`"]);
-    assert!(!ran.text().contains("(rank 0)"), "{}", ran.text());
-}
-
-#[test]
-fn hooks_around_ranks_need_what_hooks_need() {
-    case("hooks::passes").failed().says(&["stock libtest does not support"]);
-    // nextest sets this variable, and runs each test in its own process.
-    let mut command = command(std::env::current_exe().unwrap());
-    let command = command.args(["--ignored", "--exact", "everywhere::cases::hooks::passes"]).env("NEXTEST", "1");
-    run(command).passed().says(&["1 passed"]);
-}
-
-#[test]
-fn everywhere_tests_support_barriers_skips_and_expected_panics() {
-    case("waits_at_the_wrong_barrier").failed().says(&[
-        "failed in rank 0",
-        "barrier `left` failed: timed out after 100ms",
-        "at barrier `right`",
-    ]);
-    case("waits_for_one_that_has_passed").failed().says(&[
-        "failed in rank 0",
-        "barrier `both` on node `it-everywhere-cases-waits_for_one_that_has_passed-",
-        "failed: the node has finished its test body and will not arrive",
-    ]);
-    case("skips_in_one_rank").passed().says(&["1 passed"]);
-    case("panics_as_expected").passed().says(&["1 passed"]);
-    case("panics_otherwise").failed().says(&["panic did not contain expected string", "no leader"]);
-    case("does_not_panic").failed().says(&["did not panic as expected"]);
-    case("passes").passed().says(&["1 passed"]);
 }

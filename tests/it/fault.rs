@@ -14,8 +14,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 fn ping() -> u32 {

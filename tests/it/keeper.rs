@@ -7,8 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::{self, Lifeline, hold, run, says, signal};
+use support::{Lifeline, hold, run, says, signal};
 
 /// Starts a daemon and returns its pid. The daemon leaves the node's process group, session and environment, loses its
 /// parent, and holds no descriptor of the node.
@@ -204,7 +203,7 @@ fn driven_heir() {
     for (test, code) in [("pass", 0), ("panic", 101), ("exit", 3)] {
         let ran = run(&mut driven!(format!("driven_{test}")));
         assert_eq!(ran.code, Some(code), "{test}: {}", ran.text());
-        assert_eq!(support::children(std::process::id()), [], "after {test}");
+        assert_eq!(support::children(std::process::id()), [0; 0], "after {test}");
     }
 }
 

@@ -9,8 +9,7 @@ mod short;
 mod strangers;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// The number of repetitions: `usual`, or `full` if `LIMITS_FULL` is set.
 fn rounds(usual: usize, full: usize) -> usize {

@@ -3,16 +3,13 @@
 //! A test that needs its own process runs this executable again: see [`driven!`].
 //!
 //! Many tests come from OTP's `peer_SUITE.erl`. These cases of that suite are missing here:
-//! - distribution (a plain start over it, `noconnection`, a console over it, nodes that connect later): not
-//!   implemented;
-//! - ssh and docker: the tests would need both installed;
-//! - a previous release: it needs another installed version of this crate;
+//! - distribution, ssh, Docker and earlier releases: see the targets `erlang`, `hosts` and `programs`;
 //! - adding a code path: an executable contains all its code;
 //! - killing the channel handler of a peer: a thread cannot be killed alone.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 #[macro_use]
-mod support;
+extern crate support;
 
 mod barrier;
 mod boot;
@@ -28,9 +25,9 @@ mod lints;
 mod mailbox;
 mod nodes;
 mod otp_manual;
-mod place;
 mod program;
 mod promises;
+mod resources;
 mod scope;
 mod stop;
 mod stopped;

@@ -4,8 +4,7 @@ use std::ffi::OsString;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// The rank of this node, once the test has set it.
 static RANK: AtomicUsize = AtomicUsize::new(usize::MAX);

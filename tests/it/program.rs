@@ -10,8 +10,7 @@ mod talk;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// Options for a peer that runs the program `sh -c script sh arguments`.
 fn shell<const N: usize>(script: &str, arguments: [&str; N]) -> StartOptions {

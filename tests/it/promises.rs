@@ -4,8 +4,7 @@ use std::collections::HashSet;
 use std::thread;
 
 use peer::prelude::*;
-
-use crate::support::{command, run, says};
+use support::{command, run, says};
 
 #[peer_test]
 #[ignore = "run by `names_never_collide`"]

@@ -2,5 +2,5 @@
 
 mod causes;
 pub(crate) mod crash;
-mod innocent;
+mod expected_exits;
 mod survivors;

@@ -4,8 +4,7 @@ use std::io::Read;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// Shorter than the time for which the origin is stopped. The timetrap below is equally long.
 const LIMIT: Duration = Duration::from_secs(4);

@@ -5,11 +5,10 @@ use std::fs;
 
 use peer::prelude::*;
 use rustix::process::{Resource, getrlimit};
-
-use crate::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
-use crate::installed::{installed, installed_by};
-use crate::suite::suite;
-use crate::support::{Folder, command, run, says};
+use support::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
+use support::installed::{installed, installed_by};
+use support::suite::suite;
+use support::{Folder, command, run, says};
 
 #[peer_test]
 async fn actionlint_accepts_the_workflow_of_the_book() -> peer::Result {

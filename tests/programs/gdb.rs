@@ -4,9 +4,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::support::*;
+use support::installed::installed;
+use support::*;
 
 #[remote]
 fn answer() -> u32 {

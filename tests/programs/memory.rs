@@ -5,8 +5,7 @@ use std::hint::black_box;
 use std::path::{Path, PathBuf};
 
 use peer::prelude::*;
-
-use crate::support::says;
+use support::says;
 
 /// The limit of the group, in bytes, and what the node wants.
 const LIMIT: usize = 64 << 20;

@@ -4,13 +4,12 @@ use std::collections::HashMap;
 use std::process::Command;
 
 use peer::prelude::*;
-
-use crate::budget::{fill_the_budget, most_nodes_of};
-use crate::dumps::{BOTH, bundles, dumping, location, text};
-use crate::installed::installed_by;
-use crate::runs::{Run, interrupted, interrupted_twice, says_where_they_were, start};
-use crate::suite::{cargo, executable};
-use crate::support::{Folder, run, says, within};
+use support::budget::{fill_the_budget, most_nodes_of};
+use support::dumps::{BOTH, bundles, dumping, location, text};
+use support::installed::installed_by;
+use support::runs::{Run, interrupted, interrupted_twice, says_where_they_were, start};
+use support::suite::{cargo, executable};
+use support::{Folder, run, says, within};
 
 fn needs_nextest() {
     installed_by("cargo-nextest", "cargo install --locked cargo-nextest");
@@ -20,10 +19,7 @@ fn needs_nextest() {
 pub(crate) fn nextest(arguments: &[&str], targets: &[&str]) -> Command {
     needs_nextest();
     for target in targets {
-        // `harness` is not one of the suites that `executable` builds.
-        if *target != "harness" {
-            executable(target);
-        }
+        executable(target);
     }
     cargo(&[&["nextest", "run", "--color=never"], arguments].concat(), targets)
 }
@@ -42,7 +38,7 @@ async fn under_nextest_other_tests_finish_and_a_hanging_test_is_named() {
     for suite in ["suite_hanging", "suite_hanging_stock"] {
         says_where_they_were(&ran, suite);
         for (word, test) in [("PASS", "passes"), ("FAIL", "with_a_limit::awaits"), ("FAIL", "with_a_limit::blocks")] {
-            let end = format!(" peer::{suite} hanging::{test}");
+            let end = format!(" peer-suites::{suite} hanging::{test}");
             let is_it = |line: &str| line.trim_start().starts_with(word) && line.ends_with(&end);
             assert!(ran.stderr.lines().any(is_it), "no `{word} ..{end}` in {}", ran.text());
         }
@@ -81,11 +77,11 @@ async fn failures_without_a_panic_are_reported() {
     let both = [
         (
             "cases::fails_at_question_mark",
-            "Error: peer test `cases::fails_at_question_mark` failed at tests/harness/suites/cases/cases.rs:",
+            "Error: peer test `cases::fails_at_question_mark` failed at tests/suites/cases/cases.rs:",
         ),
         ("cases::fails_at_question_mark", ": invalid digit found in string"),
-        ("cases::fails_in_a_call", "` failed: panicked at tests/harness/suites/cases/cases.rs:16:5: a remote panic"),
-        ("cases::fails_by_assertion", "panicked at tests/harness/suites/cases/cases.rs:"),
+        ("cases::fails_in_a_call", "` failed: panicked at tests/suites/cases/cases.rs:16:5: a remote panic"),
+        ("cases::fails_by_assertion", "panicked at tests/suites/cases/cases.rs:"),
         ("cases::is_taken_down_by_a_peer", ") failed because a node went down: "),
         ("cases::takes_too_long", ") timed out after 3s"),
         ("cases::takes_too_long_to_panic", ") timed out after 300ms"),
@@ -93,10 +89,7 @@ async fn failures_without_a_panic_are_reported() {
     ];
     let groups = [
         ("verdicts::leaks", ") leaked a process, which "),
-        (
-            "inits::fails::is_skipped",
-            "Error: `inits::fails::init_per_group` failed at tests/harness/suites/groups/inits.rs:",
-        ),
+        ("inits::fails::is_skipped", "Error: `inits::fails::init_per_group` failed at tests/suites/groups/inits.rs:"),
         ("inits::hangs::is_skipped", ") failed: timed out after 500ms"),
         ("everywhere::fails_in_one_rank", ": failed: invalid digit found in string"),
         ("crashes::between_tests::takes_it_down", "::init_per_group` failed because a node went down: "),
@@ -106,7 +99,7 @@ async fn failures_without_a_panic_are_reported() {
         ("evidence::asserts_after_a_crash", "SIGABRT"),
     ];
     let of: [(&str, &[(&str, &str)]); 5] = [
-        ("harness", &both),
+        ("suite_main_stock", &both),
         ("suite_main", &both),
         ("suite_groups", &groups),
         ("suite_hanging", &hanging),
@@ -116,7 +109,7 @@ async fn failures_without_a_panic_are_reported() {
     let found = reasons_by_nextest(&of.map(|(suite, _)| suite), &tests);
     for (suite, reported) in of {
         for (test, reason) in reported {
-            let message = &found[&format!("peer::{suite} {test}")];
+            let message = &found[&format!("peer-suites::{suite} {test}")];
             assert!(message.contains(reason), "`{reason}` is missing in the report of {suite} {test}: `{message}`");
         }
     }
@@ -146,7 +139,7 @@ async fn under_nextest_a_panic_is_in_the_report_and_the_reason() {
     for (said, times) in [("three are a quorum", 2), ("the task ended badly", 2), ("of three\n", 1)] {
         assert_eq!(ran.text().matches(said).count(), times, "`{said}` in:\n{}", ran.text());
     }
-    ran.says(&["s thread 'tokio-rt-worker' panicked at tests/harness/suites/groups/panics.rs:"]);
+    ran.says(&["s thread 'tokio-rt-worker' panicked at tests/suites/groups/panics.rs:"]);
     // Output that is shown at once is not repeated in the report.
     assert_eq!(ran.text().matches("hello from a node: about to fail").count(), 1, "{}", ran.text());
 }
@@ -172,20 +165,24 @@ fn chosen(targets: &[&str], filter: &str) -> Command {
 
 #[peer_test(timetrap = "off")]
 async fn processes_of_nextest_share_one_budget() {
-    fill_the_budget(|| vec![chosen(&["harness"], "test(/^slots::suite::/)")]);
+    fill_the_budget(|| vec![chosen(&["suite_weights_stock"], "test(/^sized::/)")]);
 }
 
 #[peer_test(timetrap = "off")]
 async fn nodes_of_groups_are_in_the_budget_of_all_processes_of_nextest() {
     // `harness` has stock libtest, which does not support groups with rounds.
-    let targets = ["suite_weights", "suite_held", "harness"];
-    let filter = "(test(/weights::/) - test(/heavy/) - (binary(harness) & test(/pair/))) + binary(suite_held)";
+    let targets = ["suite_weights", "suite_held", "suite_weights_stock"];
+    let filter =
+        "(test(/weights::/) - test(/heavy/) - (binary(suite_weights_stock) & test(/pair/))) + binary(suite_held)";
     fill_the_budget(|| vec![chosen(&targets, filter)]);
 }
 
 #[peer_test(timetrap = "off")]
 async fn groups_that_exceed_the_budget_still_run() {
-    most_nodes_of(vec![chosen(&["suite_weights", "harness"], "test(/weights::.*heavy/)")], &Folder::new().path(""));
+    most_nodes_of(
+        vec![chosen(&["suite_weights", "suite_weights_stock"], "test(/weights::.*heavy/)")],
+        &Folder::new().path(""),
+    );
 }
 
 /// Runs the cells of `tests/survival` that need nextest. Exclusive, since their deadlines are two seconds.
@@ -202,7 +199,7 @@ async fn nothing_survives_the_end_of_nextest() {
 #[peer_test(timetrap = "off")]
 async fn under_nextest_a_skip_shows_its_reason_and_fails_on_request() {
     let mut nextest =
-        nextest(&["--run-ignored=all", "--no-fail-fast", "cases::skips_itself"], &["harness", "suite_main"]);
+        nextest(&["--run-ignored=all", "--no-fail-fast", "cases::skips_itself"], &["suite_main_stock", "suite_main"]);
     let ran = run(&mut nextest).passed();
     let line = "[peer] `cases::skips_itself` skipped: there is no tun device here\n";
     assert_eq!(ran.stderr.matches(line).count(), 2, "{}", ran.text());

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use peer::prelude::*;
 use serde_json::{Value, json};
+use support::dumps::{BOTH, bundles, dumping, remove_kept, text};
+use support::installed::installed;
+use support::{Folder, command, run, says};
 
-use crate::dumps::{BOTH, bundles, dumping, remove_kept, text};
-use crate::installed::installed;
 use crate::nextest::nextest;
-use crate::support::{Folder, command, run, says};
 
 /// Loads a page, and returns what `function` of `pages.js` finds there.
 fn inspect(page: &Path, function: &str, is_dark: bool) -> Value {

@@ -6,11 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use peer::Exec;
+use support::installed::{installed, working_in};
+use support::*;
 
 use peer::prelude::*;
-
-use crate::installed::{installed, working_in};
-use crate::support::*;
 
 /// The Debian package.
 const PACKAGE: &str = "postgresql";

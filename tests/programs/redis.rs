@@ -5,10 +5,10 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::thread;
 
 use peer::prelude::*;
+use support::installed::{installed, working_in};
+use support::*;
 
-use crate::installed::{installed, working_in};
 use crate::patient;
-use crate::support::*;
 
 fn redis(folder: &Folder, port: u16) -> StartOptions {
     StartOptions::new()

@@ -6,9 +6,8 @@ use std::path::Path;
 use std::process::Command;
 
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::support::*;
+use support::installed::installed;
+use support::*;
 
 const MANIFEST: &str = r#"[package]
 name = "toy"

@@ -4,10 +4,9 @@ use std::path::Path;
 use std::process::Command;
 
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::suite::suite;
-use crate::support::{Folder, run};
+use support::installed::installed;
+use support::suite::suite;
+use support::{Folder, run};
 
 #[peer_test(timetrap = "off")]
 async fn junit_reports_are_valid() {

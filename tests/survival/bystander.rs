@@ -4,8 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
 use peer::prelude::*;
-
-use crate::support::{DEADLINE, within, without_harness};
+use support::{DEADLINE, within, without_harness};
 
 #[remote]
 fn is_here() -> bool {

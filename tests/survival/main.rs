@@ -10,8 +10,6 @@ mod cells;
 mod kin;
 mod origin;
 mod pool;
-#[path = "../it/support/process.rs"]
-mod support;
 mod tree;
 mod warden;
 

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use peer::prelude::*;
 use rustix::process::{Pid, Signal, getpid, kill_process};
+use support::DEADLINE;
 use tokio::sync::mpsc;
 
 use crate::cells::{Cell, Kin, State, Way};
 use crate::kin::{self, REPLACED, STATE, report};
 use crate::reported;
-use crate::support::DEADLINE;
 
 #[peer_test(timetrap = "off", crashes = "ignore")]
 #[ignore = "run by the warden of a cell"]

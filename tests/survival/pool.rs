@@ -8,7 +8,7 @@ use std::sync::{Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Folder, without_harness};
+use support::{Folder, without_harness};
 
 /// The number of wardens at once. Most cells wait most of the time, for time limits and shutdown policies of a second
 /// and more, so this is far above the number of processors. With more wardens on two processors, cells would exceed

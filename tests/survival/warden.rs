@@ -16,12 +16,12 @@ use std::time::{Duration, Instant};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, getpid, pidfd_open, pidfd_send_signal, set_child_subreaper, wait,
 };
+use support::{DEADLINE, without_harness};
 
 use crate::cells::{Cell, State, Way};
 use crate::kin::{REPLACED, STATE};
 use crate::pool::built;
 use crate::reported;
-use crate::support::{DEADLINE, without_harness};
 use crate::tree::{Process, below};
 
 /// The limit from the end of the origin until no process of the cell is left.

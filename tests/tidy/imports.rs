@@ -1,90 +1,31 @@
-//! Checks which module of `peer-runtime` names which other, against a table.
+//! Checks the imports of `peer-runtime` against its layers.
 
 use std::collections::BTreeMap;
 
 use crate::modules::{Written, module_of, paths};
 use crate::source::{Source, Violations, rust_in};
 
-/// The folder that the table describes.
 const FOLDER: &str = "peer-runtime/src/";
 
-/// Leaves import only other leaves, without a cycle. Every module may import them.
-const LEAVES: &[&str] = &[
-    "barrier",
-    "bounded_log",
-    "cargo",
-    "codec",
-    "dist",
-    "elf",
-    "error",
-    "eventually",
-    "failure",
-    "files",
-    "ip",
-    "leak",
-    "mailbox",
-    "mutex",
-    "name",
-    "options",
-    "owner",
-    "panic",
-    "io_thread",
-    "reason",
-    "sanitize",
-    "secure_dir",
-    "setting",
-    "stack_frame",
-    "state",
-    "term",
-    "threads",
-    "timeouts",
-    "truncate",
-    "unexpected_exit",
+/// A module imports only modules of earlier rows. So `node` and `origin` share nothing but `protocol`.
+const LAYERS: &[&[&str]] = &[
+    &["util"],
+    &["os", "term"],
+    &["diag"],
+    &["distribution"],
+    &["api"],
+    &["protocol"],
+    &["resources", "stacks"],
+    &["process"],
+    &["net", "disk", "history"],
+    &["node", "origin"],
+    &["scope"],
+    &["nemesis"],
+    &["harness"],
+    &["hook", "private", "fuzz"],
 ];
 
-/// The modules that each other module may import besides the leaves. Everything else is forbidden. Above all, `node`
-/// and `origin` do not import each other: their whole contract is `wire`.
-const TABLE: &[(&str, &[&str])] = &[
-    ("wire", &[]),
-    ("sys", &["wire"]),
-    ("tracer", &["sys"]),
-    ("stacks", &["wire", "sys", "tracer"]),
-    ("awaits", &["sys", "stacks"]),
-    ("loader", &["sys"]),
-    ("tree", &["wire"]),
-    ("resources", &["sys"]),
-    ("process", &["wire", "sys", "tracer", "stacks", "loader", "tree"]),
-    ("keeper", &["wire", "sys", "tree"]),
-    ("link", &["wire", "sys"]),
-    ("launch", &["wire", "sys", "loader", "process"]),
-    ("host", &["wire", "sys", "loader", "tree", "resources", "process", "link", "launch"]),
-    ("registry", &["wire"]),
-    ("node", &["wire", "sys", "awaits", "stacks", "link", "registry"]),
-    ("origin", &["wire", "sys", "stacks", "process", "link", "launch", "host", "registry"]),
-    ("scope", &["wire", "sys", "resources", "process", "link", "launch", "host", "registry", "node", "origin"]),
-    ("slots", &["wire", "sys"]),
-    ("bundle", &["process", "tree", "resources", "origin"]),
-    (
-        "harness",
-        &[
-            "wire", "sys", "awaits", "stacks", "host", "process", "link", "launch", "registry", "node", "origin",
-            "scope", "slots", "bundle",
-        ],
-    ),
-    (
-        "hook",
-        &[
-            "wire", "sys", "loader", "keeper", "process", "host", "link", "launch", "registry", "node", "origin",
-            "scope", "harness",
-        ],
-    ),
-    ("fuzz", &["wire", "stacks", "link", "origin", "scope"]),
-];
-
-/// Modules that only re-export, from any module.
-const FACES: &[&str] = &["private"];
-
-/// A place where one module names another.
+/// A source location where one module names another.
 struct Import {
     from: String,
     to: String,
@@ -92,80 +33,62 @@ struct Import {
     line: usize,
 }
 
-/// Checks every path in `peer-runtime` against the table.
-pub(crate) fn violations() -> Violations {
+pub(crate) fn upward() -> Violations {
     let mut violations = Violations::default();
-    let files = rust_in(FOLDER);
-    let modules: Vec<String> =
-        files.iter().filter_map(|file| module_of(FOLDER, &file.path).into_iter().next()).collect();
-    let mut kept = Vec::new();
-    for file in &files {
-        let module = module_of(FOLDER, &file.path);
-        let Some(room) = module.first().filter(|room| !FACES.contains(&room.as_str())) else { continue };
-        let Some(allowed) = allowed(room) else {
-            violations.add(
-                &file.path,
-                1,
-                format_args!("module `{room}` has no row in the import table"),
-                "give it one in tests/tidy/imports.rs",
-            );
-            continue;
+    for Import { from, to, file, line } in imports(&rust_in(FOLDER)) {
+        let [from, to] = [&from, &to].map(|module| module.split("::").next().unwrap_or_default());
+        let remedy = match [from, to].map(|module| LAYERS.iter().position(|row| row.contains(&module))) {
+            [Some(upper), Some(lower)] if lower < upper || from == to => continue,
+            [Some(_), Some(_)] => "move what it needs into a lower layer",
+            _ => "name the module that defines the item, and give each module a layer in tests/tidy/imports.rs",
         };
-        for import in imports(file) {
-            let reported = (&import.from, &import.to);
-            if !modules.contains(&import.to) || FACES.contains(&import.to.as_str()) {
-                let remedy = "name the module where it lives, so that the import table can see it";
-                violations.add(
-                    &import.file,
-                    import.line,
-                    format_args!("`{}` names `crate::{}`", reported.0, reported.1),
-                    remedy,
-                );
-            } else if !allowed.contains(&import.to.as_str()) {
-                let remedy = format!("it may import only itself, {}", allowed.join(", "));
-                violations.add(
-                    &import.file,
-                    import.line,
-                    format_args!("`{}` imports `{}`", reported.0, reported.1),
-                    remedy,
-                );
-            } else {
-                kept.push(import);
-            }
-        }
+        violations.add(&file, line, format_args!("`{from}` imports `crate::{to}`"), remedy);
     }
-    add_cycles(&kept, &mut violations);
     violations
 }
 
-fn allowed(module: &str) -> Option<Vec<&'static str>> {
-    let row = if LEAVES.contains(&module) { &[] } else { TABLE.iter().find(|(name, _)| *name == module)?.1 };
-    Some(LEAVES.iter().chain(row).copied().collect())
+pub(crate) fn cycles() -> Violations {
+    let mut violations = Violations::default();
+    add_cycles(&imports(&rust_in(FOLDER)), &mut violations);
+    violations
 }
 
-/// Returns every module of the crate that the file names: in `use`, expressions, types and the arguments of macros.
-fn imports(file: &Source) -> Vec<Import> {
-    let module = module_of(FOLDER, &file.path);
-    let from = &module[0];
-    let absolute = |path: Written| {
-        let mut to = path.module;
-        let mut is_inside = false;
-        for segment in path.segments {
-            match segment.as_str() {
-                "crate" => to.clear(),
-                "super" => drop(to.pop()),
-                "self" => {}
-                _ if is_inside => to.push(segment),
-                _ => return None,
+/// The files that each file names through `crate`, `super` or `self`: in `use`, expressions, types and macro arguments.
+fn imports(files: &[Source]) -> Vec<Import> {
+    let modules: Vec<_> = files.iter().map(|file| module_of(FOLDER, &file.path)).collect();
+    let mut imports = Vec::new();
+    for (file, module) in files.iter().zip(&modules).filter(|(file, it)| !it.is_empty() && !file.is_unit_tests()) {
+        for path in paths(file, module.clone()) {
+            let Some(mut to) = absolute(&path) else { continue };
+            while !modules.contains(&to) && to.pop().is_some() {}
+            if to != *module {
+                imports.push(Import {
+                    from: module.join("::"),
+                    to: to.join("::"),
+                    file: file.path.clone(),
+                    line: path.line,
+                });
             }
-            is_inside = true;
         }
-        Some(Import { from: from.clone(), to: to.first()?.clone(), file: file.path.clone(), line: path.line })
-    };
-    paths(file, module.clone()).into_iter().filter_map(absolute).filter(|import| import.to != import.from).collect()
+    }
+    imports
 }
 
-/// Adds each import that closes a circle, once per pair of modules.
+fn absolute(path: &Written) -> Option<Vec<String>> {
+    let mut to = path.module.clone();
+    for (at, segment) in path.segments.iter().enumerate() {
+        match segment.as_str() {
+            "crate" => to.clear(),
+            "super" => drop(to.pop()),
+            "self" => {}
+            _ if at == 0 => return None,
+            _ => to.push(segment.clone()),
+        }
+    }
+    Some(to)
+}
+
+/// Adds each import that closes a cycle, once per pair of modules.
 fn add_cycles(imports: &[Import], violations: &mut Violations) {
     let mut edges = Edges::new();
     for import in imports {
@@ -174,12 +97,12 @@ fn add_cycles(imports: &[Import], violations: &mut Violations) {
     for (&(from, to), import) in &edges {
         let mut way = vec![to];
         if find_way(&edges, &mut way, &mut Vec::new(), from) {
-            let circle = format!("{from} -> {}", way.join(" -> "));
+            let cycle = format!("{from} -> {}", way.join(" -> "));
             violations.add(
                 &import.file,
                 import.line,
-                format_args!("imports run in a circle: {circle}"),
-                "move what both need into one of them, or into a leaf",
+                format_args!("imports run in a cycle: {cycle}"),
+                "move what both need into one of them, or into a third file",
             );
         }
     }
@@ -216,13 +139,14 @@ fn paths_are_resolved() {
         mod inner { use super::super::scope::Scope; use super::super::super::name; use super::*; }
     ";
     let file = Source { path: format!("{FOLDER}node/serve.rs"), text: source.to_owned() };
-    let reported: Vec<String> =
-        imports(&file).into_iter().map(|import| format!("{}@{}", import.to, import.line)).collect();
-    assert_eq!(reported, ["wire@3", "wire@3", "registry@3", "error@5", "origin@5", "name@6"]);
+    let written = paths(&file, module_of(FOLDER, &file.path));
+    let outside: Vec<_> =
+        written.iter().filter_map(absolute).filter(|to| to[0] != "node").map(|to| to.join("::")).collect();
+    assert_eq!(outside, ["wire", "wire::frame", "registry", "error::Error", "origin::go", "name"]);
 }
 
 #[test]
-fn circles_are_found() {
+fn cycles_are_found() {
     let import = |from: &str, to: &str| Import { from: from.into(), to: to.into(), file: "x.rs".into(), line: 1 };
     let mut violations = Violations::default();
     add_cycles(

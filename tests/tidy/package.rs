@@ -1,4 +1,4 @@
-//! Rules about the packages: their versions, their change log, and the licenses of their dependencies.
+//! Rules about the packages: their versions, their change log, and the Rust version of their dependencies.
 
 use std::process::Command;
 
@@ -108,87 +108,10 @@ fn number(version: &str) -> Vec<u32> {
     version.split('.').filter_map(|part| part.parse().ok()).take(2).collect()
 }
 
-/// Checks the license of every package in a build for this machine against the list in `deny.toml`.
-pub(crate) fn licenses() -> Violations {
-    let mut violations = Violations::default();
-    let allowed = allowed_licenses();
-    for package in built() {
-        let license = package["license"].as_str().unwrap_or("unknown");
-        if !permits(license, &allowed) {
-            let found = format!("{} {} is licensed as {license}", text(&package["name"]), text(&package["version"]));
-            violations.add("deny.toml", 1, found, "do without it, or add the license to the list");
-        }
-    }
-    violations
-}
-
-fn allowed_licenses() -> Vec<String> {
-    let deny = Source::read("deny.toml").expect("deny.toml can be read");
-    let list = deny.text.split("allow = [").nth(1).and_then(|rest| rest.split(']').next());
-    let list = list.expect("deny.toml has a list `allow = [..]`");
-    list.split('"').skip(1).step_by(2).map(str::to_owned).collect()
-}
-
-/// Whether the allowed licenses satisfy the license expression.
-fn permits(expression: &str, allowed: &[String]) -> bool {
-    let spaced = expression.replace('(', " ( ").replace(')', " ) ").replace('/', " OR ");
-    let mut words = spaced.split_whitespace().peekable();
-    let permitted = any(&mut words, allowed);
-    permitted && words.next().is_none()
-}
-
-type Words<'a> = std::iter::Peekable<std::str::SplitWhitespace<'a>>;
-
-fn any(words: &mut Words<'_>, allowed: &[String]) -> bool {
-    let mut permitted = all(words, allowed);
-    while words.next_if_eq(&"OR").is_some() {
-        permitted |= all(words, allowed);
-    }
-    permitted
-}
-
-fn all(words: &mut Words<'_>, allowed: &[String]) -> bool {
-    let mut permitted = one(words, allowed);
-    while words.next_if_eq(&"AND").is_some() {
-        permitted &= one(words, allowed);
-    }
-    permitted
-}
-
-fn one(words: &mut Words<'_>, allowed: &[String]) -> bool {
-    if words.next_if_eq(&"(").is_some() {
-        let permitted = any(words, allowed);
-        return words.next_if_eq(&")").is_some() && permitted;
-    }
-    let Some(license) = words.next() else {
-        return false;
-    };
-    if words.next_if_eq(&"WITH").is_some() {
-        let exception = words.next().unwrap_or_default();
-        return allowed.iter().any(|one| *one == format!("{license} WITH {exception}"));
-    }
-    allowed.iter().any(|one| one == license)
-}
-
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 fn line_of(file: &Source, word: &str) -> usize {
     file.text.lines().position(|line| line.starts_with(word)).map_or(1, |index| index + 1)
-}
-
-#[test]
-fn license_expressions_are_read() {
-    let allowed = ["MIT".to_owned(), "Unicode-3.0".to_owned()];
-    let check = |expression: &str, expected: bool| {
-        assert_eq!(permits(expression, &allowed), expected, "{expression}");
-    };
-    check("MIT", true);
-    check("Apache-2.0/MIT", true);
-    check("Apache-2.0 WITH LLVM-exception OR Apache-2.0 OR MIT", true);
-    check("(MIT OR Apache-2.0) AND Unicode-3.0", true);
-    check("MIT AND GPL-3.0-only", false);
-    check("GPL-3.0-only", false);
-    check("unknown", false);
 }

@@ -76,18 +76,9 @@ pub(crate) fn files(extension: &str) -> Vec<Source> {
     found
 }
 
-/// Returns every Rust file that must follow the rules. The inputs of the compile-fail tests are wrong on purpose,
-/// and so are the servers of the consumer crates.
-pub(crate) fn rust() -> Vec<Source> {
-    let mut files = files("rs");
-    files.retain(|file| !file.path.starts_with("tests/ui/") && !file.path.starts_with("tests/consumers/"));
-    assert!(!files.is_empty(), "no Rust file found below {}", root().display());
-    files
-}
-
 /// Returns the Rust files below one folder. Panics if there are none.
 pub(crate) fn rust_in(folder: &str) -> Vec<Source> {
-    let mut files = rust();
+    let mut files = files("rs");
     files.retain(|file| file.path.starts_with(folder));
     assert!(!files.is_empty(), "no Rust file below {folder}: has the folder moved? name the new one in tests/tidy");
     files
@@ -111,30 +102,6 @@ impl Violations {
     #[track_caller]
     pub(crate) fn none(self) {
         assert!(self.0.is_empty(), "{} violation(s)\n{}\n", self.0.len(), self.0.join("\n"));
-    }
-}
-
-/// Calls `visit` with every place in every nested list of tokens. Skips doc comments and, if `with_tests` is false,
-/// items with `#[cfg(test)]`.
-pub(crate) fn each_place(tokens: &[TokenTree], with_tests: bool, visit: &mut impl FnMut(&[TokenTree], usize)) {
-    let mut at = 0;
-    while at < tokens.len() {
-        if let Some(attribute) = attribute(tokens, at) {
-            if is_ident(attribute.first(), "doc") {
-                at += 2;
-                continue;
-            }
-            if !with_tests && is_cfg_test(&attribute) {
-                at = end_of_item(tokens, at);
-                continue;
-            }
-        }
-        visit(tokens, at);
-        if let TokenTree::Group(group) = &tokens[at] {
-            let inner: Vec<_> = group.stream().into_iter().collect();
-            each_place(&inner, with_tests, visit);
-        }
-        at += 1;
     }
 }
 
@@ -181,14 +148,6 @@ pub(crate) fn is_punct(token: Option<&TokenTree>, sign: char) -> bool {
 /// Whether `::` starts here.
 pub(crate) fn is_separator(tokens: &[TokenTree], at: usize) -> bool {
     is_punct(tokens.get(at), ':') && is_punct(tokens.get(at + 1), ':')
-}
-
-/// Returns the name before `::`, if this token has one: `thread` for `sleep` in `thread::sleep`.
-pub(crate) fn qualifier(tokens: &[TokenTree], at: usize) -> Option<String> {
-    if at < 3 || !is_separator(tokens, at - 2) {
-        return None;
-    }
-    Some(tokens[at - 3].to_string())
 }
 
 pub(crate) fn line(token: &TokenTree) -> usize {

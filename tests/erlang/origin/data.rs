@@ -2,10 +2,10 @@
 
 use peer::erlang::{Atom, Erlang, Pairs, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{DEADLINE, printed, says};
 
 use super::{CONNECTIONS, erlang};
-use crate::installed::installed;
-use crate::support::{DEADLINE, printed, says};
 
 const LIMIT: usize = 1 << 16;
 

@@ -2,10 +2,10 @@
 
 use peer::erlang::{Atom, Erlang, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{DEADLINE, command, run, variable};
 
 use super::{CONNECTIONS, erlang};
-use crate::installed::installed;
-use crate::support::{DEADLINE, command, run, variable};
 
 const SERVERS: &str = "defmodule Desk do
   use GenServer

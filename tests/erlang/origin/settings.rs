@@ -6,11 +6,11 @@ use std::path::PathBuf;
 
 use peer::erlang::{self, Atom, Erlang};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{command, run, says};
 
 use super::{CONNECTIONS, erlang};
-use crate::installed::installed;
 use crate::sockets::listeners;
-use crate::support::{command, run, says};
 
 fn with(settings: Erlang) -> StartOptions {
     erlang(Connection::StandardIo).erlang(settings)

@@ -2,10 +2,10 @@
 
 use peer::erlang::{self, Atom, Caller, Charlist, Erlang, Node, Pid, Reference, Signal, Term};
 use peer::prelude::*;
+use support::installed::installed;
+use support::{DEADLINE, command, gone, printed, run};
 
 use super::erlang;
-use crate::installed::installed;
-use crate::support::{DEADLINE, command, gone, printed, run};
 
 const TICKTIME: Duration = Duration::from_secs(4);
 

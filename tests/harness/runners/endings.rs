@@ -1,7 +1,7 @@
 //! Runs in which a test calls `exit`.
 
-use crate::runs::{own, stock};
-use crate::support::Ran;
+use support::Ran;
+use support::runs::{own, stock};
 
 #[test]
 fn a_test_that_exits_the_process_fails() {
@@ -13,7 +13,7 @@ fn a_test_that_exits_the_process_fails() {
     }
 }
 
-/// Runs a test that fails, and then these tests of `suites/hanging/crashing.rs`, in this order.
+/// Runs a test that fails, and then these tests of `tests/suites/hanging/crashing.rs`, in this order.
 fn crashing(tests: &[&str]) -> Ran {
     let names: Vec<String> = ["fails"].iter().chain(tests).map(|test| format!("crashing::{test}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -44,7 +44,7 @@ fn an_exit_is_reported_with_its_test_and_earlier_failures() {
 #[test]
 fn the_panics_before_an_abort_are_printed() {
     let ran = own(&["--ignored", "--exact", "crashing::panics_twice"]).ended();
-    ran.says(&["panicked at tests/harness/suites/hanging/crashing.rs:", ":\nno quorum\n", ":\nthe log is open\n"]);
+    ran.says(&["panicked at tests/suites/hanging/crashing.rs:", ":\nno quorum\n", ":\nthe log is open\n"]);
 }
 
 #[test]

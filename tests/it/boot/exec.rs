@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::*;
 use peer::prelude::*;
 use peer::{BootNotices, Exec};
+use support::*;
 
 /// The path of this executable.
 fn exe() -> String {

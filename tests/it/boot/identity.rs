@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 fn names() -> (bool, String, Option<String>) {

@@ -6,9 +6,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::says;
-use crate::support::*;
+use support::says;
+use support::*;
 
 fn options() -> StartOptions {
     StartOptions::new()

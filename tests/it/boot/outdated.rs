@@ -5,8 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// A folder that looks like cargo's target folder, and the path of a program in it.
 fn target() -> (Folder, PathBuf) {

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use peer::prelude::*;
+use support::*;
 
-use crate::support::*;
 use peer::BootNotices;
 
 /// The first bytes that a peer sends, escaped for the shell's `printf`.
@@ -260,10 +260,10 @@ fn refused_or_started(started: Result<Peer, peer::Error>) -> Result<Peer, peer::
 #[peer_test]
 async fn a_shortage_of_descriptors_is_reported_and_temporary() {
     let exe = std::env::current_exe().unwrap();
-    let mut few = crate::support::command("sh");
+    let mut few = support::command("sh");
     few.args(["-c", "ulimit -n 60 && exec \"$@\"", "sh"]).arg(exe);
     few.args(["--ignored", "--exact", "boot::refused::driven_shortage", "--test-threads=1"]);
-    crate::support::run(&mut few).passed().says(&["1 passed"]);
+    support::run(&mut few).passed().says(&["1 passed"]);
 }
 
 #[peer_test]

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 for_each_connection! {
     options_are_checked

@@ -6,8 +6,7 @@ use std::time::Duration;
 use peer::Call;
 use peer::prelude::*;
 use serde::de::DeserializeOwned;
-
-use crate::support::*;
+use support::*;
 
 /// Less time than a debug build needs to resolve the names of its first backtrace.
 const AT_ONCE: Duration = Duration::from_millis(50);

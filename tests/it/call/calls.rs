@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use peer::prelude::*;
 use serde::{Deserialize, Serialize};
-
-use crate::support::*;
+use support::*;
 
 for_each_connection! {
     basic

@@ -4,8 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 const HERE: &str = module_path!();
 

@@ -1,8 +1,7 @@
 //! Panics, stack overflows, SIGPIPE, results that are errors, and messages that are too large.
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 fn overflow(depth: u64) -> u64 {

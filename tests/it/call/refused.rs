@@ -1,10 +1,9 @@
 //! Calls that cannot be sent, answered or decoded.
 
 use serde::{Deserialize, Serialize, Serializer};
+use support::*;
 
 use peer::prelude::*;
-
-use crate::support::*;
 
 const HERE: &str = module_path!();
 

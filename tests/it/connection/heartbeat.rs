@@ -3,8 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 async fn never() {

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 pub(crate) fn hold_line(port: u16) {

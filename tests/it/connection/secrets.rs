@@ -8,8 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// Starts a child and a grandchild of this node, and returns their pids.
 #[remote]

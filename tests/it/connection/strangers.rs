@@ -4,8 +4,7 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[peer_test(nodes = 1)]
 async fn a_port_that_is_taken(nodes: Nodes) -> peer::Result {
@@ -80,7 +79,7 @@ async fn silent_strangers_are_disconnected() -> peer::Result {
 async fn a_stranger_does_not_hide_that_the_peer_ended() -> peer::Result {
     let mut late = Late::start().await;
     let _silent = late.stranger();
-    crate::support::signal("KILL", late.peer.os_pid().unwrap());
+    support::signal("KILL", late.peer.os_pid().unwrap());
     let error = late.notices.recv().await?.outcome.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Killed(9)), "{error}");
     Ok(())

@@ -5,8 +5,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// The number of lines that a node prints, alternately on standard output and standard error.
 const LINES: usize = 2000;

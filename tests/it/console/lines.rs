@@ -4,8 +4,7 @@ use std::io::{BufRead, Read, Write};
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 fn last_words_and(end: String) {

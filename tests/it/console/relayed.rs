@@ -3,9 +3,9 @@
 use std::io::{BufRead, Read, Write};
 
 use peer::prelude::*;
+use support::*;
 
 use crate::scope::crash::{say_in_peer, start_one};
-use crate::support::*;
 
 for_each_connection! {
     everything_printed_is_relayed

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::support::says;
+use support::says;
 
 #[peer_test(timetrap = "off")]
 async fn twenty_at_once_over_tcp() -> peer::Result {

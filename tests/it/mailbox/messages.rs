@@ -5,8 +5,7 @@ use std::sync::Mutex;
 
 use peer::prelude::*;
 use serde::{Deserialize, Serialize};
-
-use crate::support::*;
+use support::*;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Letter {
@@ -157,17 +156,6 @@ async fn async_functions_run_side_by_side() -> peer::Result {
         peer.stop().await?;
     }
     Ok(())
-}
-
-impl Fifo {
-    /// Waits until all processes that have the fifo open for writing have ended. At least one must open it.
-    pub(crate) fn end(&self) -> impl Future<Output = ()> + use<> {
-        let path = self.0.clone();
-        let read = tokio::task::spawn_blocking(move || std::fs::read(path));
-        async move {
-            tokio::time::timeout(DEADLINE, read).await.expect("all writers of the fifo should end").unwrap().unwrap();
-        }
-    }
 }
 
 /// Holds the fifo at `path` open until this node ends.

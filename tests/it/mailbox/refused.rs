@@ -1,8 +1,7 @@
 //! Messages for mailboxes that are not open, and messages of the wrong type.
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 #[remote]
 async fn receive_number(name: String) -> Result<u32, (bool, String)> {

@@ -7,8 +7,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// How a server ends in the middle of a request, and what the report says about it.
 const ENDS: [(&str, &str); 5] = [

@@ -7,8 +7,7 @@ use std::panic::catch_unwind;
 use std::sync::Mutex;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 for_each_connection! {
     crash_takes_the_program_down

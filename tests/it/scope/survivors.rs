@@ -5,9 +5,9 @@ use std::thread;
 use std::time::Duration;
 
 use peer::prelude::*;
+use support::*;
 
 use crate::connection::lost::{hold_line, hold_line_by_child};
-use crate::support::*;
 
 /// Starts peers, which start children and peers of their own. Each of these processes holds a [`Lifeline`].
 async fn start_all() -> peer::Result {

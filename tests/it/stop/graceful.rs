@@ -4,8 +4,7 @@
 use std::os::unix::process::ExitStatusExt;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 /// Stops the example before its `main` has prepared its end. Asserts that it prints `last`, and ends by `signal`, if
 /// any.

@@ -7,8 +7,7 @@
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 for_each_connection! {
     busy

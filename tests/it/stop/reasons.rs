@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use peer::prelude::*;
-
-use crate::support::*;
+use support::*;
 
 fn shell(script: &str) -> StartOptions {
     StartOptions::new().exec(("sh", ["-c", script]))

@@ -4,8 +4,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use peer::prelude::*;
+use support::*;
 
-use crate::support::*;
 use peer::BootNotices;
 
 const POLICIES: [Shutdown; 4] = [

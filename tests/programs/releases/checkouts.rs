@@ -5,9 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use peer::prelude::*;
-
-use crate::installed::installed;
-use crate::support::*;
+use support::installed::installed;
+use support::*;
 
 /// Makes the repository `toy`. Release 1 has no workspace, and release 2 has the package `e2e`. The program prints what
 /// `git describe` said during its build, a file of a submodule, and a constant of a crate beside the repository.

@@ -1,0 +1,60 @@
+//! The resources of a test on this machine: a directory, ports, and directories for its peers.
+
+mod attempts;
+mod directories;
+mod peers;
+mod ports;
+mod programs;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use peer::prelude::*;
+use support::*;
+
+/// The variable that keeps all directories.
+const KEEP: &str = "PEER_KEEP_DIRS";
+
+#[remote]
+fn priv_dir() -> PathBuf {
+    peer::priv_dir().unwrap()
+}
+
+#[remote]
+fn folder() -> PathBuf {
+    std::env::current_dir().unwrap()
+}
+
+/// Removes [`KEEP`] from the environment of a command.
+fn plainly(mut driven: Command) -> Command {
+    driven.env_remove(KEEP);
+    driven
+}
+
+/// The values that a run printed as `name=value`, one per line.
+fn reported(ran: &Ran, name: &str) -> Vec<String> {
+    let values = ran.stdout.lines().filter_map(|line| line.split_once(name)?.1.strip_prefix('='));
+    values.map(str::to_owned).collect()
+}
+
+/// The value that a run printed exactly once.
+#[track_caller]
+fn reported_once(ran: &Ran, name: &str) -> String {
+    match &reported(ran, name)[..] {
+        [value] => value.clone(),
+        values => panic!("{values:?} in {}", ran.text()),
+    }
+}
+
+/// Permissions, without the kind of file.
+fn mode(path: &Path) -> u32 {
+    std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(path).unwrap().permissions()) & 0o7777
+}
+
+#[test]
+fn resources_need_a_scope() {
+    for error in [peer::priv_dir().unwrap_err(), peer::free_port().unwrap_err()] {
+        assert!(error.is_noscope());
+        says(error, &["this thread has no scope", "`enter()`", "a `#[peer_test]`"]);
+    }
+}

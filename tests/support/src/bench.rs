@@ -1,0 +1,6 @@
+//! What the benchmarks share.
+
+pub mod cpu;
+pub mod marks;
+pub mod parts;
+pub mod table;

@@ -1,0 +1,55 @@
+//! Runs several executables that share one budget of nodes, and counts how many nodes run at once.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::process::{Folder, command};
+use crate::suite::executable;
+
+/// The maximum number of nodes at once.
+pub const BUDGET: usize = 4;
+/// The maximum number of runs until the nodes have used the budget: a busy machine may start them one after the other.
+pub const RUNS: usize = 10;
+
+/// Makes a command use the budget in `folder`.
+pub fn budgeted<'a>(command: &'a mut Command, folder: &Path) -> &'a mut Command {
+    command.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", BUDGET.to_string())
+}
+
+/// Runs the commands until their nodes have used the budget, or all of it but one. Panics if they use more.
+pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
+    let mut seen = Vec::new();
+    while seen.len() < RUNS {
+        let folder = Folder::new();
+        let most = most_nodes_of(commands(), &folder.path(""));
+        assert!(most <= BUDGET, "{most} nodes at once");
+        seen.push(most);
+        if most + 1 >= BUDGET {
+            return;
+        }
+    }
+    panic!("so many nodes at once in each run: {seen:?}");
+}
+
+/// Runs the commands at the same time. Panics if one fails. Returns the largest number of nodes that ran at once.
+pub fn most_nodes_of(mut commands: Vec<Command>, folder: &Path) -> usize {
+    let mut running = Vec::new();
+    for (number, command) in commands.iter_mut().enumerate() {
+        let output = folder.join(format!("output-{number}"));
+        let file = std::fs::File::create(&output).unwrap();
+        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
+        running.push((budgeted(command, folder).spawn().unwrap(), output));
+    }
+    for (mut child, output) in running {
+        assert!(child.wait().unwrap().success(), "{}", std::fs::read_to_string(output).unwrap());
+    }
+    let counted = std::fs::read_to_string(folder.join("counted")).unwrap_or_default();
+    counted.lines().map(|count| count.parse().unwrap()).max().unwrap_or(0)
+}
+
+/// Returns a command that runs all tests of a target whose groups or suite reserve slots.
+pub fn holding(target: &str, arguments: &[&str]) -> Command {
+    let mut command = command(executable(target));
+    command.arg("--include-ignored").args(arguments);
+    command
+}

@@ -1,0 +1,38 @@
+//! Finds the programs that tests need, and ignores a test whose program is missing.
+
+use std::path::{Path, PathBuf};
+
+/// Returns the path of a program from this Debian package. If it is missing, the test is ignored; with `CI`, it fails.
+pub fn installed(program: &str, package: &str) -> PathBuf {
+    installed_by(program, &format!("apt-get install {package}"))
+}
+
+/// Does what `installed` does, for a program that the command `install` installs.
+pub fn installed_by(program: &str, install: &str) -> PathBuf {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
+    // Debian installs each version of PostgreSQL in a folder of its own, outside of `PATH`.
+    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    folders.extend(versions.map(|entry| entry.path().join("bin")));
+    let found = folders.iter().map(|folder| folder.join(program)).find(|path| path.is_file());
+    found.unwrap_or_else(|| {
+        let why = format!("{program} is not installed; {install}");
+        assert!(std::env::var_os("CI").is_none(), "{why}");
+        peer::skip(why)
+    })
+}
+
+/// Returns the processes whose working directory is `folder` or below it, with their command lines.
+pub fn working_in(folder: &Path) -> Vec<String> {
+    let folder = folder.canonicalize().unwrap();
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir("/proc").unwrap() {
+        let process = entry.unwrap().path();
+        // A process that has ended since then has no working directory.
+        if std::fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd.starts_with(&folder)) {
+            let command = std::fs::read(process.join("cmdline")).unwrap_or_default();
+            found.push(format!("{}: {}", process.display(), String::from_utf8_lossy(&command).replace('\0', " ")));
+        }
+    }
+    found
+}

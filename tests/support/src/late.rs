@@ -1,0 +1,86 @@
+//! A peer that becomes a node only when the test says so, and strangers on its control port until then.
+
+use std::io::{ErrorKind, Read};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::PathBuf;
+
+use peer::BootNotices;
+use peer::prelude::*;
+
+use crate::driven::release;
+use crate::peers::goes_on;
+use crate::process::{DEADLINE, Folder};
+
+/// A peer with its own control port. It waits for the test before it becomes a node.
+pub struct Late {
+    pub peer: Peer,
+    pub port: u16,
+    pub notices: BootNotices,
+    pub fifo: PathBuf,
+    _folder: Folder,
+}
+
+impl Late {
+    /// Starts a peer that becomes a node in [`comes`](Self::comes).
+    pub async fn start() -> Self {
+        let exe = std::env::current_exe().unwrap();
+        Self::running(r#"read line < "$0" && exec "$@""#, &[exe.to_str().unwrap()]).await
+    }
+
+    /// Starts a peer that runs a shell script, whose `$0` is a fifo.
+    pub async fn running(script: &str, args: &[&str]) -> Self {
+        let folder = Folder::new();
+        let fifo = folder.fifo("fifo");
+        let exec = [&["-c", script, fifo.to_str().unwrap()], args].concat();
+        loop {
+            // Another process may take this free port before the origin listens on it. Then the loop tries the next
+            // one.
+            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
+            let notices = BootNotices::new();
+            let options = StartOptions::new().exec(("sh", exec.clone())).connection(Connection::Tcp(port));
+            match peer::start_link(options.wait_boot(notices.tagged("late"))).await {
+                Ok(peer) => return Self { peer, port, notices, fifo, _folder: folder },
+                Err(error) => assert!(error.is_bad_option(), "{error}"),
+            }
+        }
+    }
+
+    pub fn stranger(&self) -> TcpStream {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).unwrap()
+    }
+
+    /// Lets the peer become a node, and asserts that the origin accepts it.
+    pub async fn comes(&mut self) {
+        assert_eq!(self.peer.state(), PeerState::Booting);
+        release(&self.fifo);
+        let notice = self.notices.recv_within(DEADLINE).await.unwrap();
+        assert_eq!(notice.outcome.unwrap(), self.peer.node());
+        assert_eq!(self.peer.state(), PeerState::Running);
+        goes_on(&self.peer).await;
+    }
+}
+
+/// The bytes of a peer's hello with this token.
+pub fn hello(token: &[u8; 32]) -> Vec<u8> {
+    let mut bytes = b"\0\xffpeer-1\xfe\r\n\0".to_vec();
+    bytes.extend_from_slice(&39_u32.to_be_bytes());
+    bytes.extend_from_slice(&[0, 1]);
+    bytes.extend_from_slice(token);
+    bytes.extend_from_slice(&[0, 1, 1, b'x', 0]);
+    bytes
+}
+
+/// Waits until the origin closes the connection. Returns `false` if the origin sends anything first.
+#[track_caller]
+pub fn is_dropped(mut stranger: &TcpStream) -> bool {
+    stranger.set_read_timeout(Some(DEADLINE)).unwrap();
+    loop {
+        return match stranger.read(&mut [0; 64]) {
+            Ok(bytes) => bytes == 0,
+            Err(error) if error.kind() == ErrorKind::ConnectionReset => true,
+            // The signal that reports the end of another test's child interrupts this read.
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Err(error) => panic!("a stranger was not hung up on: {error}"),
+        };
+    }
+}

@@ -1,0 +1,22 @@
+//! Functions and types that the tests and benchmarks share.
+#![allow(missing_docs, missing_debug_implementations, clippy::new_without_default, reason = "no public interface")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
+
+pub mod bench;
+pub mod budget;
+mod driven;
+pub mod dumps;
+pub mod installed;
+mod late;
+mod lifeline;
+mod peers;
+mod process;
+pub mod runs;
+pub mod sshd;
+pub mod suite;
+
+pub use driven::*;
+pub use late::*;
+pub use lifeline::*;
+pub use peers::*;
+pub use process::*;
