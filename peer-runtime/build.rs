@@ -1,15 +1,27 @@
-//! Selects the back end of `src/os`.
+//! Selects the back end of `src/os`, and the features that work with it.
 
 use std::env;
 
-/// Selects the portable back end on any Unix, so that it can be tested on Linux.
+/// Selects the portable back end on Linux with glibc, too, so that it can be tested there.
 const PORTABLE: &str = "PEER_BUILD_PORTABLE";
 
 fn main() {
     println!("cargo::rerun-if-env-changed={PORTABLE}");
-    println!("cargo::rustc-check-cfg=cfg(linux_backend)");
-    let is = |name: &str, value: &str| env::var(name).is_ok_and(|found| found == value);
-    if is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") && !is(PORTABLE, "1") {
-        println!("cargo::rustc-cfg=linux_backend");
+    let is_linux = is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") && !is(PORTABLE, "1");
+    let can_unwind = is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64");
+    define("linux_backend", is_linux);
+    // Elsewhere these features compile to their stand-ins, so that one Cargo.toml serves a whole team.
+    define("hosts", is_linux && is("CARGO_FEATURE_HOSTS", "1"));
+    define("stacks", is_linux && can_unwind && is("CARGO_FEATURE_STACKS", "1"));
+}
+
+fn is(variable: &str, value: &str) -> bool {
+    env::var(variable).is_ok_and(|found| found == value)
+}
+
+fn define(name: &str, is_set: bool) {
+    println!("cargo::rustc-check-cfg=cfg({name})");
+    if is_set {
+        println!("cargo::rustc-cfg={name}");
     }
 }

@@ -23,7 +23,7 @@ pub use stream::frames;
 pub use terms::terms;
 
 // Not in `TARGETS`: the bounded tests are built without the types that it reads.
-#[cfg(all(fuzzing, feature = "stacks"))]
+#[cfg(all(fuzzing, stacks))]
 pub use crate::stacks::garbage::tasks;
 
 /// Takes any bytes, and returns whether the decoder accepted something.

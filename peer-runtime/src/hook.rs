@@ -22,7 +22,7 @@ os::before_main!(before_main);
 fn before_main(start: &os::Start) {
     // Keeps this text in the executable: an origin searches for it if a process does not become a node.
     std::hint::black_box(MAIN);
-    let args: Vec<_> = std::env::args_os().collect();
+    let args = start.args();
     loader::hide_variable(start);
     if args.len() == 2 && args[1] == KEEPER {
         keeper::serve(start);

@@ -4,15 +4,12 @@
 //! which they may import each other.
 
 #![cfg_attr(
-    not(all(feature = "erlang", feature = "harness", feature = "hosts")),
+    not(all(feature = "erlang", feature = "harness", hosts)),
     allow(dead_code, unused_imports, unreachable_pub, reason = "only these features use some items of this crate")
 )]
 
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-compile_error!(
-    "`peer` runs on Linux with the GNU C library only: a node serves before main, and other C libraries pass no arguments to \
-     code that runs there. Build the tests for a target such as `x86_64-unknown-linux-gnu`"
-);
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("among Unix systems, `peer` supports only Linux and macOS");
 
 mod util;
 

@@ -5,16 +5,16 @@
 //! Without the feature `stacks`, nothing is sampled.
 
 pub(crate) mod awaits;
-#[cfg(not(feature = "stacks"))]
+#[cfg(not(stacks))]
 mod none;
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 mod traced;
 mod view;
 
-#[cfg(not(feature = "stacks"))]
+#[cfg(not(stacks))]
 pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
-#[cfg(all(fuzzing, feature = "stacks"))]
+#[cfg(all(fuzzing, stacks))]
 pub(crate) use traced::garbage;
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
 pub(crate) use view::{Functions, Hang, NodeStacks, Stack, Suspect};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// Crates that are never the user's, wherever their sources are.
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 const LIBRARIES: [&str; 12] = [
     "std",
     "core",
@@ -53,7 +53,7 @@ impl StackFrame {
     }
 
     /// A frame of a program without line tables. The crate of the function decides.
-    #[cfg(feature = "stacks")]
+    #[cfg(stacks)]
     pub(crate) fn named(function: String, is_dependency: impl Fn(&str) -> bool) -> Self {
         let path = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
         // In `<T as kv::Store>::put`, the trait has the crate.
@@ -72,7 +72,7 @@ impl StackFrame {
     }
 
     /// Whether it is the function with the path `name`, or a closure in it.
-    #[cfg(feature = "stacks")]
+    #[cfg(stacks)]
     pub(crate) fn is_part_of(&self, name: &str) -> bool {
         // With line tables only, an inlined function has no path.
         let is_inlined = !self.function.contains("::") && name.rsplit("::").next() == Some(&self.function);

@@ -5,22 +5,18 @@
 
 use std::cell::Cell;
 use std::io::{self, Read};
-use std::mem::MaybeUninit;
 use std::net::TcpStream;
-use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use tokio::sync::oneshot;
 
 use crate::diag::panic;
+use crate::os::Arrivals;
 use crate::util::mutex::Mutex;
 use crate::util::threads;
 
 /// How many bytes are read at once.
 const CHUNK: usize = 64 << 10;
-/// Edge-triggered, so that new bytes wake one thread.
-const EVENTS: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
 
 /// Takes what has arrived. An error ends the connection, and says why.
 pub(super) type Consumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
@@ -43,7 +39,7 @@ pub(crate) fn defer(call: Box<dyn FnOnce()>) {
 
 struct Readers {
     stream: Arc<TcpStream>,
-    epoll: OwnedFd,
+    arrivals: Arrivals,
     /// With the sender of the reason for the end. `None` after the end.
     consumer: Mutex<Option<(Consumer, oneshot::Sender<String>)>>,
     /// Held by the thread that runs a call.
@@ -52,11 +48,10 @@ struct Readers {
 
 /// Reads the non-blocking `stream` until it ends or is shut down. Returns why it ended.
 pub(super) async fn read(stream: Arc<TcpStream>, consumer: Consumer) -> io::Result<String> {
-    let epoll = epoll::create(CreateFlags::CLOEXEC)?;
-    epoll::add(&epoll, &stream, EventData::new_u64(0), EVENTS)?;
+    let arrivals = Arrivals::new(&stream)?;
     let (ended, why) = oneshot::channel();
     let readers =
-        Arc::new(Readers { stream, epoll, consumer: Mutex::new(Some((consumer, ended))), busy: Mutex::new(()) });
+        Arc::new(Readers { stream, arrivals, consumer: Mutex::new(Some((consumer, ended))), busy: Mutex::new(()) });
     for readers in [Arc::clone(&readers), readers] {
         threads::spawn_for_calls("peer-dist", move || readers.run())?;
     }
@@ -67,16 +62,13 @@ impl Readers {
     fn run(&self) {
         let mut chunk = vec![0; CHUNK];
         loop {
-            let mut events = [MaybeUninit::uninit()];
-            // Fails if a signal interrupts it.
-            let Ok((&mut [event], _)) = epoll::wait(&self.epoll, &mut events, None) else { continue };
+            let Ok(is_ending) = self.arrivals.wait(&self.stream) else { continue };
             let busy = self.busy.try_lock();
             MAY_DEFER.set(busy.is_some());
             let read = self.consume(&mut chunk);
             MAY_DEFER.set(false);
-            if read.is_none_or(|bytes| bytes == CHUNK) || { event.flags } != EventFlags::IN {
-                // More bytes or the end are left, so this repeats the event. It cannot fail for a registered descriptor.
-                let _ = epoll::modify(&self.epoll, &self.stream, event.data, EVENTS);
+            if read.is_none_or(|bytes| bytes == CHUNK) || is_ending {
+                self.arrivals.repeat(&self.stream);
             }
             if let Some(call) = DEFERRED.take() {
                 panic::quietly(call);

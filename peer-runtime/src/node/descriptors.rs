@@ -12,6 +12,8 @@ use std::sync::OnceLock;
 
 use rustix::stdio;
 
+use crate::os;
+
 /// The lowest number of a descriptor for frames, above the standard ones.
 const FIRST_FREE: i32 = 3;
 /// Where the descriptors of the node begin. A server that closes all descriptors gets the lowest numbers for its next
@@ -66,12 +68,11 @@ pub(super) fn feed_input() -> io::Result<OwnedFd> {
 
 /// Replaces standard input by that of the process `pid` if that is a terminal, and by `/dev/null` otherwise.
 pub(super) fn share_input(pid: u32) -> io::Result<()> {
-    let path = format!("/proc/{pid}/fd/0");
     let input = OpenOptions::new()
         .read(true)
         .write(true)
-        .custom_flags(libc::O_NOCTTY)
-        .open(path)
+        .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
+        .open(os::input_of_origin(pid))
         .and_then(|file| if file.is_terminal() { Ok(file) } else { Err(io::ErrorKind::Unsupported.into()) })
         // A pipe or a file stays with the origin: of two readers, each would get only a part.
         .or_else(|_| File::open("/dev/null"))?;

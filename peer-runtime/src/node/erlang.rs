@@ -15,6 +15,7 @@ use crate::api::mailbox::Target;
 use crate::api::owner::PeerEvents;
 use crate::diag::panic;
 use crate::distribution;
+use crate::os::processes;
 use crate::os::{self, Start};
 use crate::protocol::erlang::packets::Packets;
 use crate::protocol::erlang::wire::Framing;
@@ -133,12 +134,10 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn P
 fn is_child_of_erlang() -> bool {
     let mut parent = Some(std::os::unix::process::parent_id());
     while let Some(pid) = parent.filter(|pid| *pid > 1) {
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-        let value = |name| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-        if value("Name:") == Some(STARTER) {
+        if processes::name(pid) == STARTER {
             return true;
         }
-        parent = value("PPid:").and_then(|pid| pid.parse().ok());
+        parent = processes::Seen::read(pid).map(|seen| seen.parent);
     }
     setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem)) == Some(true)
 }

@@ -44,7 +44,7 @@ enum AfterHooks {
 static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
 /// Set when main has reported that the node is started: the deadline for its plan, and how often main had waited by
 /// then.
-static STARTED: OnceLock<(Deadline, Option<String>)> = OnceLock::new();
+static STARTED: OnceLock<(Deadline, Option<u64>)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
 /// Closed when main must end the process.
 static STOPPING: Semaphore = Semaphore::const_new(0);
@@ -57,7 +57,7 @@ fn plan(change: impl FnOnce(&mut Plan)) {
 /// Records that main has reported the node as started.
 pub(super) fn main_started() {
     // The first report counts.
-    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), waits_of_main()));
+    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::waits_of_main()));
 }
 
 /// Records that main runs beside this node.
@@ -98,9 +98,8 @@ static KEPT: OnceLock<bool> = OnceLock::new();
 
 /// Sets `KEPT`. Runs on the first thread, since the kernel keeps this setting for each thread.
 pub(super) fn find_keeper() {
-    let kept = rustix::process::parent_process_death_signal() == Ok(Some(Signal::KILL));
     // Once, before main.
-    let _ = KEPT.set(kept);
+    let _ = KEPT.set(os::dies_with_parent());
 }
 
 /// Kills the other processes in this node's group. The node leaves the group first, so that it ends with its own
@@ -196,15 +195,9 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     }
 }
 
-/// The line in which the kernel counts how often the first thread, which runs main, has given up its processor to wait.
-fn waits_of_main() -> Option<String> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find(|line| line.starts_with("voluntary_ctxt_switches")).map(str::to_owned)
-}
-
 /// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
 fn wait_for_main() {
-    let has_waited = || STARTED.get().filter(|(_, before)| *before != waits_of_main());
+    let has_waited = || STARTED.get().filter(|(_, before)| before.is_none() || *before != os::waits_of_main());
     // Has passed already for a server that has run for a while.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;

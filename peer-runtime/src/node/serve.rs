@@ -25,8 +25,8 @@ pub(crate) fn serve_here(prepared: Prepared) -> ! {
     os::ignore_sigpipe();
     os::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
-        // `ps` shows this name instead of "exe". The kernel truncates it, and cannot refuse it.
-        let _ = rustix::thread::set_name(&name);
+        // Otherwise `ps` shows "exe".
+        os::set_process_name(&name);
     }
     serve_beside(prepared).started();
     loop {

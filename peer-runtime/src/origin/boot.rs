@@ -328,7 +328,7 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         frame_limit: u32::try_from(options.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
         input: options.input == crate::api::options::Input::Fed,
-        is_watched: cfg!(feature = "stacks")
+        is_watched: cfg!(stacks)
             && !keeps_terminal
             && options.on.is_none()
             && options.exec.as_ref().and_then(Exec::launcher).is_none(),

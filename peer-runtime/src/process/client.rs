@@ -26,7 +26,7 @@ use keeper::Keeper;
 pub(crate) use keeper::runner;
 pub(crate) use keeper::{end_keeper, interrupted, run_by};
 pub(crate) use replace::replace;
-pub(crate) use request::{OWN, Output, SpawnRequest};
+pub(crate) use request::{Output, SpawnRequest};
 
 /// A new process, and this side's ends of its pipes.
 #[derive(Debug)]

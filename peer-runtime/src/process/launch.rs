@@ -3,16 +3,15 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
 
 #[cfg_attr(not(feature = "erlang"), path = "launch/erlang/none.rs")]
 pub(crate) mod erlang;
-#[cfg(feature = "hosts")]
+#[cfg(hosts)]
 mod host;
 mod placement;
 mod program;
 
-#[cfg(feature = "hosts")]
+#[cfg(hosts)]
 pub(crate) use host::{
     Executable, NEEDS, NOT_REMOVED, become_shell_if_asked, connector, sets_directory, sets_variable,
 };
@@ -24,7 +23,8 @@ use program::program_of;
 
 use crate::api::options::{Connection, Exec, StartOptions};
 use crate::diag::error::Error;
-use crate::process::client::{OWN, Output, SpawnRequest};
+use crate::os::processes;
+use crate::process::client::{Output, SpawnRequest};
 use crate::util::name;
 
 /// The argument that makes a process a node that does not run its main.
@@ -44,7 +44,9 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         return erlang::request(erlang, options);
     }
     let (program, arg0, leading, marker) = match (&options.exec, &options.program) {
-        (None, None) => (PathBuf::from(OWN), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF)),
+        (None, None) => {
+            (processes::own_executable().to_owned(), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF))
+        }
         (Some(exec), _) => (program_of(exec, options), None, &exec.args[..], Some(MAIN)),
         (None, Some(program)) => (program_of(program, options), None, &program.args[..], None),
     };

@@ -9,4 +9,3 @@ pub(crate) mod outbox;
 mod pending;
 pub(crate) mod reader;
 pub(crate) mod tcp;
-mod tcp_owner;

@@ -17,7 +17,7 @@ pub(crate) mod keeper;
 pub(crate) mod message;
 #[cfg(test)]
 mod pinned;
-#[cfg(feature = "hosts")]
+#[cfg(hosts)]
 pub(crate) mod relay;
 
 /// The bytes that a peer sends before its first frame.

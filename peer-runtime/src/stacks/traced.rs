@@ -23,7 +23,6 @@ mod units;
 mod unwind;
 mod waits;
 
-use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,14 +102,12 @@ impl Stacks {
 
 /// The stacks of all threads of this process except the current one, for its origin.
 pub(crate) fn copied() -> Vec<u8> {
-    let tasks = fs::read_dir("/proc/self/task").into_iter().flatten();
-    let tids = tasks.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    let (others, deadline) = (tids.filter(|tid| *tid != os::thread_id()), Deadline::after(STOPPED));
+    let own = os::Inspected::own();
+    let (others, deadline) = (own.threads().filter(|tid| *tid != os::thread_id()), Deadline::after(STOPPED));
     let mut threads: Vec<_> = others.filter_map(|tid| ThreadSample::of_own(tid, deadline)).collect();
-    let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
-    let (maps, status) = (read("maps"), read("status"));
+    let [maps, status, executable] =
+        [own.mappings(), own.status(), own.executable_name()].map(Result::unwrap_or_default);
     threads.iter_mut().for_each(|thread| thread.trim(&maps));
-    let executable = fs::read_link("/proc/self/exe").unwrap_or_default().to_string_lossy().into_owned();
     codec::encoded(&Copied { threads, maps, executable, status })
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Stack {
 }
 
 /// What a node may be doing for its origin.
-#[cfg_attr(not(feature = "stacks"), expect(dead_code, reason = "nothing looks for them"))]
+#[cfg_attr(not(stacks), expect(dead_code, reason = "nothing looks for them"))]
 pub(crate) struct Functions {
     /// The paths of all remote functions.
     pub(crate) remote: Vec<String>,

@@ -11,6 +11,9 @@ use crate::util::name;
 /// Nextest writes this file into the target directory of an archive.
 const ARCHIVE: &str = "nextest/binaries-metadata.json";
 
+/// The variable in which cargo and nextest list their directories.
+const LIBRARY_PATH: &str = if cfg!(target_os = "macos") { "DYLD_FALLBACK_LIBRARY_PATH" } else { "LD_LIBRARY_PATH" };
+
 static OWN: LazyLock<PathBuf> = LazyLock::new(name::own_path);
 
 /// The directory of cargo that contains `program`: a target directory, a `build.build-dir`, or an extracted nextest
@@ -62,7 +65,7 @@ pub(crate) fn output_dir() -> Option<&'static Path> {
         }
         // With `build.build-dir`, tests are outside the target directory. The runner lists both in the library path.
         // `cargo metadata` would not know the flags of this run.
-        let listed: Vec<PathBuf> = env::split_paths(&env::var_os("LD_LIBRARY_PATH").unwrap_or_default()).collect();
+        let listed: Vec<PathBuf> = env::split_paths(&env::var_os(LIBRARY_PATH).unwrap_or_default()).collect();
         let own = listed.iter().position(|path| path.canonicalize().ok().as_deref() == OWN.parent());
         let around = own.into_iter().flat_map(|own| listed.iter().take(own + 2).skip(own.saturating_sub(1)));
         let programs = env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));

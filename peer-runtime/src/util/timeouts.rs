@@ -65,10 +65,10 @@ pub(crate) const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
 /// From the end of a crashed node until its frames have names. Less than [`GONE`], which includes it on another host.
 pub(crate) const NAMES: Duration = Duration::from_secs(8);
 /// How long a suspect thread or task is watched for progress.
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 pub(crate) const PROGRESS: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop for a look at their stacks.
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 pub(crate) const STOPPED: Duration = Duration::from_millis(500);
 /// From SIGSTOP until the next check of processes that still run, if no new one was found.
 pub(crate) const STOP_POLL: Duration = Duration::from_millis(1);

@@ -69,7 +69,7 @@ impl Peers {
 
     fn sampled(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::of(scope);
-        if !cfg!(feature = "stacks") {
+        if !cfg!(stacks) {
             return peers;
         }
         let ask = |name: &str| {

@@ -201,7 +201,7 @@ impl Worker {
         (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
         // The peers of an abandoned job are taken before the job drops its calls.
         let (result, peers) = ended.unwrap_or_else(|problem| {
-            let place = if cfg!(feature = "stacks") && problem.is_timeout() { self.place() } else { None };
+            let place = if cfg!(stacks) && problem.is_timeout() { self.place() } else { None };
             let peers = Peers::after(&self.scope, Some(&problem));
             (Err(problem), Peers { place, ..peers })
         });

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::os::crash_notice::CrashNotice;
+use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::util::timeouts::LOOK_AT_CRASH;
 
 /// In a node that crashes: until it announces that again.
@@ -76,7 +76,6 @@ pub(crate) fn report_stack_overflow() {
 }
 
 /// Handles every signal that is a crash.
-#[cfg(feature = "erlang")]
 pub(crate) fn catch_crashes() {
     install(CRASH_SIGNALS.len());
 }
@@ -131,7 +130,6 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
             let text = b"\nthread has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
             libc::write(2, text.as_ptr().cast(), text.len());
         }
-        #[cfg(feature = "erlang")]
         super::last_words::save(signal);
         announce(registers(&*context.cast()));
         if overflows {
@@ -160,28 +158,26 @@ pub(super) fn own_context() -> libc::ucontext_t {
     }
 }
 
-/// The registers at a signal, in the order of `Registers::at_crash`.
+/// The registers at a signal.
 #[cfg(target_arch = "x86_64")]
-pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
-    [libc::REG_RIP, libc::REG_RSP, libc::REG_RBP].map(|register| {
-        let register = usize::try_from(register).unwrap_or_default();
-        context.uc_mcontext.gregs[register].cast_unsigned()
-    })
+pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+    let register = |at: c_int| context.uc_mcontext.gregs[at as usize].cast_unsigned();
+    [register(libc::REG_RIP), register(libc::REG_RSP), register(libc::REG_RBP), 0]
 }
 
-/// The registers at a signal, in the order of `Registers::at_crash`.
+/// The registers at a signal.
 #[cfg(target_arch = "aarch64")]
-pub(super) fn registers(context: &libc::ucontext_t) -> [u64; 3] {
-    [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29]]
+pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+    [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29], context.uc_mcontext.regs[30]]
 }
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-pub(super) fn registers(_: &libc::ucontext_t) -> [u64; 3] {
-    [0; 3]
+pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
+    [0; 4]
 }
 
 /// Has the origin look at this process, once, before the process ends. `registers` are those at the fault.
-fn announce(registers: [u64; 3]) {
+fn announce(registers: FrameRegisters) {
     let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
     // SAFETY: takes nothing, and cannot fail.
     let pid = unsafe { libc::getpid() };

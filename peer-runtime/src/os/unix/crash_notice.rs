@@ -11,11 +11,13 @@ use serde::{Deserialize, Serialize};
 /// Begins the line. Programs do not print its first character.
 const MARK: &str = "\x1epeer looks at ";
 
+/// The program counter, the stack pointer, the frame pointer, and the link register if the processor has one.
+pub(crate) type FrameRegisters = [u64; 4];
+
 /// Where a thread crashes. Its node waits for `ToPeer::Seen`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CrashNotice {
-    /// The registers at the fault, in the order that `sys` documents.
-    pub(crate) registers: [u64; 3],
+    pub(crate) registers: FrameRegisters,
 }
 
 /// Where a process was when it crashed.
@@ -51,9 +53,9 @@ impl Write for Line {
 
 impl CrashNotice {
     pub(crate) fn line(&self) -> Line {
-        let ([first, second, third], mut line) = (self.registers, Line { bytes: [0; 96], length: 0 });
+        let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; 96], length: 0 });
         // It fits: each number has at most 16 digits.
-        let _ = writeln!(line, "{MARK}{first:x} {second:x} {third:x}");
+        let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
         line
     }
 
@@ -64,7 +66,8 @@ impl CrashNotice {
         let numbers = std::str::from_utf8(&printed[start + MARK.len()..end]).ok()?;
         let mut numbers = numbers.split(' ').map(|number| u64::from_str_radix(number, 16).ok());
         let mut next = || numbers.next().flatten();
-        Some((start..end + 1, Self { registers: [next()?, next()?, next()?] }))
+        // Servers of earlier releases omit the link register.
+        Some((start..end + 1, Self { registers: [next()?, next()?, next()?, next().unwrap_or_default()] }))
     }
 }
 
@@ -74,9 +77,10 @@ mod tests {
 
     #[test]
     fn a_notice_is_found_between_other_output() {
-        let notice = CrashNotice { registers: [u64::MAX; 3] };
+        let notice = CrashNotice { registers: [u64::MAX; 4] };
         let printed = [b"\x1elistening\n", notice.line().bytes(), b"bye"].concat();
         assert_eq!(CrashNotice::find(&printed), Some((11..printed.len() - 3, notice)));
+        assert_eq!(CrashNotice::find(b"\x1epeer looks at 1 2 3\n").unwrap().1.registers, [1, 2, 3, 0]);
         let others = [&b"\x1e"[..], b"\x1epeer looks at x\n", b"peer looks at 1 2 3\n", &printed[..30]];
         assert!(others.iter().all(|other| CrashNotice::find(other).is_none()));
     }

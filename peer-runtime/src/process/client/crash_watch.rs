@@ -1,11 +1,11 @@
 //! Finds the line of a crash from outside, so that the descriptors and signal handlers of the process do not matter.
 
-#[cfg(not(feature = "stacks"))]
+#[cfg(not(stacks))]
 mod none;
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 mod traced;
 
-#[cfg(not(feature = "stacks"))]
+#[cfg(not(stacks))]
 pub(crate) use none::CrashWatch;
-#[cfg(feature = "stacks")]
+#[cfg(stacks)]
 pub(crate) use traced::CrashWatch;

@@ -16,7 +16,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
-use super::request::{OWN, spawn_error};
+use super::request::spawn_error;
 use crate::diag::reason::Reason;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
@@ -97,7 +97,7 @@ impl Keeper {
     fn start() -> io::Result<Arc<Self>> {
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_nonblocking(true)?;
-        let child = Command::new(OWN)
+        let child = Command::new(processes::own_executable())
             .arg0(name::own_path())
             .arg(KEEPER)
             .envs(loader::variable())

@@ -10,11 +10,9 @@ use crate::api::options::EnvValue;
 use crate::os;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
+use crate::os::processes;
 use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
 use crate::util::name;
-
-/// The file that this process runs, even if its path now leads to another file: a rebuild cannot mix versions.
-pub(crate) const OWN: &str = "/proc/self/exe";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
@@ -67,7 +65,7 @@ impl SpawnRequest {
         if self.output == Output::Inherited {
             env.extend(os::terminal_variable());
         }
-        if program == OWN
+        if program == processes::own_executable()
             && let Some((name, folder)) = loader::variable()
         {
             let (prefix, path) =

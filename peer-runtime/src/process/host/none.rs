@@ -72,7 +72,11 @@ impl Stay {
 
 pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Option<Arc<HostConnection>>, HostFailure> {
     let Some(host) = &options.on else { return Ok(None) };
-    let what = "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml";
+    let what = if cfg!(linux_backend) {
+        "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml"
+    } else {
+        "the option `on` needs a test that runs on Linux with glibc"
+    };
     let (host, launcher) = (format!("`{host}`"), host.program().to_string_lossy().into_owned());
     Err(HostFailure { host, launcher, problem: HostProblem::Other(what.to_owned()), said: String::new() })
 }

@@ -86,7 +86,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
     ip::of_peer(options).map_err(Error::bad_option)?;
     ip::of_variable().map_err(Error::bad_option)?;
-    #[cfg(feature = "hosts")]
+    #[cfg(hosts)]
     if let Some(host) = &options.on {
         Host::timeout_of_variable().map_err(Error::bad_option)?;
         super::host::check(host).map_err(|problem| Error::option("on", host, problem))?;

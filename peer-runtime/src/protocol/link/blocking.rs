@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::SockRef;
 
+use crate::os;
 use crate::protocol::wire::dialect::Encode;
 use crate::protocol::wire::frame::{Item, Stream};
 use crate::util::mutex::{Condvar, Mutex};
@@ -44,7 +45,7 @@ impl Incoming {
     /// acknowledges its call by itself.
     pub(crate) fn acknowledge(&self) {
         if self.stream.is_delayed() {
-            acknowledge(&self.fd);
+            os::acknowledge(&self.fd);
         }
     }
 
@@ -61,13 +62,6 @@ impl Incoming {
             }
         }
     }
-}
-
-/// Acknowledges what a TCP connection has received. Erlang holds back its next message until then, and the kernel would wait
-/// 40 ms. The setting lasts for one read.
-pub(crate) fn acknowledge(socket: &OwnedFd) {
-    // Fails if the connection has ended, which the next read reports.
-    let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
 }
 
 /// The sending end. If several threads send at the same time, the first one writes for all of them.

@@ -47,9 +47,9 @@ impl Reader {
         }
     }
 
-    /// Acknowledges what has been read, as [`blocking::acknowledge`](super::blocking::acknowledge) does.
+    /// Acknowledges what has been read, as [`os::acknowledge`] does.
     pub(crate) fn acknowledge(&self) {
-        super::blocking::acknowledge(self.fd.get_ref());
+        os::acknowledge(self.fd.get_ref());
     }
 
     /// Reads what has arrived, without waiting.

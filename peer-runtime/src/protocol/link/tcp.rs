@@ -6,7 +6,6 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::SocketFlags;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -102,7 +101,7 @@ impl Listener {
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
         loop {
             let socket = self.arrival().await?;
-            if super::tcp_owner::is_of(&socket, pid) {
+            if os::is_connected_to(&socket, pid)? {
                 // Otherwise, a second reply waits 40 ms for the acknowledgement of the first one.
                 SockRef::from(&socket).set_tcp_nodelay(true)?;
                 let write = socket.try_clone()?;
@@ -114,9 +113,10 @@ impl Listener {
     async fn arrival(&self) -> io::Result<OwnedFd> {
         loop {
             let mut ready = self.socket.readable().await?;
-            let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-            if let Ok(accepted) = ready.try_io(|socket| Ok(rustix::net::accept_with(socket, flags)?)) {
-                return accepted;
+            if let Ok(accepted) = ready.try_io(|socket| SockRef::from(socket).accept()) {
+                let (socket, _) = accepted?;
+                socket.set_nonblocking(true)?;
+                return Ok(socket.into());
             }
         }
     }

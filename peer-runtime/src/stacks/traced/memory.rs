@@ -1,9 +1,11 @@
 //! The memory of another process, which keeps running.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
+
+use crate::os::Inspected;
 
 /// The bytes of one read: of a value and what follows it, and of a heap.
 const BLOCK: usize = 1 << 10;
@@ -20,7 +22,7 @@ pub(super) struct Memory {
 
 impl Memory {
     pub(super) fn of(pid: u32) -> io::Result<Self> {
-        Ok(Self { pid, file: File::open(format!("/proc/{pid}/mem"))?, copy: Vec::new() })
+        Ok(Self { pid, file: Inspected(pid).memory()?, copy: Vec::new() })
     }
 
     /// Copies the heaps and stacks, if they have at most `limit` bytes.
@@ -52,7 +54,7 @@ impl Memory {
             return self.copy.iter().try_for_each(|(start, bytes)| visit(*start, bytes));
         }
         let (mut buffer, page) = (vec![0; CHUNK], rustix::param::page_size() as u64);
-        let table = File::open(format!("/proc/{}/pagemap", self.pid)).ok();
+        let table = Inspected(self.pid).page_table().ok();
         for (_, heap) in self.heaps() {
             for first in (heap.start / page..heap.end / page).step_by(PAGES as usize) {
                 visit(first * page, &[])?;
@@ -70,7 +72,7 @@ impl Memory {
 
     /// The private mappings without a file, and how many of their bytes are used.
     fn heaps(&self) -> Vec<(u64, Range<u64>)> {
-        let text = fs::read_to_string(format!("/proc/{}/smaps", self.pid)).unwrap_or_default();
+        let text = Inspected(self.pid).mappings_with_usage().unwrap_or_default();
         let heap = |before: &str, after: &str| {
             let (start, end) = before.rsplit('\n').next()?.split_once('-')?;
             let [start, end] = [start, end].map(|text| u64::from_str_radix(text, 16).ok());

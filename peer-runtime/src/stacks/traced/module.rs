@@ -15,6 +15,7 @@ use super::tasks::TaskTypes;
 use super::units::Units;
 use crate::diag::stack_frame::StackFrame;
 use crate::os;
+use crate::os::Inspected;
 use crate::util::mutex::Mutex;
 
 /// A file with code. It stays mapped and parsed until this process ends, because most failures of a run need the same
@@ -134,7 +135,7 @@ impl Mapping<'_> {
 
     /// The library of this process that is most likely the same: it has the same name, and code of the same size.
     fn same_here(&self) -> Option<String> {
-        let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
+        let maps = Inspected::own().mappings().ok()?;
         let shape = |mapping: &Mapping<'_>| {
             let name = mapping.path.rsplit('/').next().map(str::to_owned);
             (name, mapping.offset, mapping.end - mapping.start)

@@ -1,9 +1,9 @@
 //! Measures whether a thread waits, works or spins, with the kernel's counters.
 
-use std::fs;
 use std::time::Duration;
 
 use super::actor::Progress;
+use crate::os::Inspected;
 use crate::util::timeouts::PROGRESS;
 
 /// The counters of a thread at one moment.
@@ -18,10 +18,11 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn of(pid: u32, tid: u32) -> Option<Self> {
-        let read = |name| fs::read_to_string(format!("/proc/{pid}/task/{tid}/{name}")).ok();
-        let status = read("status")?;
+        let status = Inspected(pid).thread_status(tid).ok()?;
         let value = |name| status.split_once(name)?.1.split_whitespace().next();
-        let active = read("schedstat")
+        let active = Inspected(pid)
+            .thread_schedule(tid)
+            .ok()
             .and_then(|text| text.split(' ').next()?.parse().ok())
             .filter(|time| *time > 0)
             .map(Duration::from_nanos);

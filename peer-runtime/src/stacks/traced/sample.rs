@@ -1,12 +1,13 @@
 //! Copies the stacks of a process.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::thread;
 
 use serde::{Deserialize, Serialize};
 
+use crate::os::Inspected;
 use crate::os::crash_notice::CrashNotice;
 use crate::os::{self, Registers, TracedThread};
 use crate::util::mutex::Mutex;
@@ -70,23 +71,22 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
 impl Sample {
     /// Samples a process that has copied the stacks of its threads itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
-        let maps = fs::read_to_string(format!("/proc/{pid}/maps"))?;
+        let maps = Inspected(pid).mappings()?;
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
-        let path = fs::read_link(format!("/proc/{pid}/exe"))?.to_string_lossy().into_owned();
-        let executable = (path, File::open(format!("/proc/{pid}/exe"))?);
-        let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+        let executable = (Inspected(pid).executable_name()?, Inspected(pid).executable()?);
+        let status = Inspected(pid).status()?;
         Ok(Self { threads, maps, executable, status, is_here: true })
     }
 
     /// The copy that a process on another host has made. It runs the executable of this process.
     pub(super) fn elsewhere(Copied { threads, maps, executable, status }: Copied) -> io::Result<Self> {
-        Ok(Self { threads, maps, executable: (executable, File::open("/proc/self/exe")?), status, is_here: false })
+        Ok(Self { threads, maps, executable: (executable, Inspected::own().executable()?), status, is_here: false })
     }
 
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // This needs no system call for tracing, which some containers forbid.
-        let memory = File::open(format!("/proc/{pid}/mem"))?;
+        let memory = Inspected(pid).memory()?;
         Self::copied(pid, vec![ThreadSample::read(&memory, Registers::at_crash(registers), STACK)])
     }
 
@@ -110,11 +110,10 @@ impl Sample {
     }
 
     fn traced(pid: u32) -> io::Result<Self> {
-        let memory = File::open(format!("/proc/{pid}/mem"))?;
+        let memory = Inspected(pid).memory()?;
         // Before its threads stop for this look.
         let sample = Self::copied(pid, Vec::new())?;
-        let tasks = fs::read_dir(format!("/proc/{pid}/task"))?;
-        let tids: Vec<u32> = tasks.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect();
+        let tids: Vec<u32> = Inspected(pid).threads().collect();
         // All are asked to stop before the first one is waited for. Fails for a thread that has just ended.
         let mut traced: Vec<_> = tids.iter().filter_map(|tid| Some((*tid, TracedThread::stop(*tid).ok()?))).collect();
         if traced.is_empty() && !sample.is_stopped() {
@@ -153,13 +152,12 @@ impl ThreadSample {
     /// Copies the stack of this thread.
     pub(super) fn of_this() -> Option<Self> {
         let (registers, stack) = os::copy_own_stack()?;
-        Some(Self { tid: None, start: registers[1], registers: Registers::at_crash(registers), stack })
+        Some(Self { tid: None, start: registers.sp, registers, stack })
     }
 
     /// Copies the stack of another thread of this process.
     pub(super) fn of_own(tid: u32, deadline: Deadline) -> Option<Self> {
-        let (registers, futex, stack) = os::copy_stack(tid, deadline)?;
-        let registers = Registers { futex, ..Registers::at_crash(registers) };
+        let (registers, stack) = os::copy_stack(tid, deadline)?;
         Some(Self { tid: None, start: registers.sp, registers, stack })
     }
 }

@@ -1,7 +1,8 @@
 //! The TCP connections that clients have to a process.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+
+use crate::os::Inspected;
 
 /// States of a socket in `/proc/net/tcp`.
 const CLOSE_WAIT: u64 = 8;
@@ -26,25 +27,16 @@ struct Socket {
     inode: u64,
 }
 
-/// The descriptors of the sockets of a process, by their inodes.
-pub(super) fn descriptors(pid: u32) -> BTreeMap<u64, u64> {
-    let socket = |entry: fs::DirEntry| {
-        let target = fs::read_link(entry.path()).ok()?;
-        let inode = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
-        Some((inode, entry.file_name().to_str()?.parse().ok()?))
-    };
-    fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().filter_map(socket).collect()
-}
-
 pub(super) fn clients(pid: u32) -> Vec<Client> {
-    let of_server = descriptors(pid);
+    let of_server = Inspected(pid).sockets();
     if of_server.is_empty() {
         return Vec::new();
     }
-    let tables = ["tcp", "tcp6"].map(|name| fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default());
+    let tables = Inspected(pid).tcp_tables();
     let all: Vec<Socket> = tables.iter().flat_map(|table| table.lines()).filter_map(socket).collect();
     let listeners = all.iter().filter(|it| it.state == LISTEN && of_server.contains_key(&it.inode));
-    let (ports, own): (BTreeSet<u64>, _) = (listeners.map(|it| it.ports.0).collect(), descriptors(std::process::id()));
+    let (ports, own): (BTreeSet<u64>, _) =
+        (listeners.map(|it| it.ports.0).collect(), Inspected(std::process::id()).sockets());
     let own: BTreeMap<_, _> =
         all.iter().filter(|it| own.contains_key(&it.inode)).map(|it| (it.ports, it.inode)).collect();
     let client = |it: &Socket| {

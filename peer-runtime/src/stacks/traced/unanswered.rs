@@ -4,7 +4,6 @@
 //! server is copied when a connection from the test falls silent. Only a failed test reads the copies.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -12,6 +11,7 @@ use super::memory::Memory;
 use super::module::Module;
 use super::sockets;
 use crate::os;
+use crate::os::Inspected;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::threads;
@@ -89,7 +89,7 @@ impl Copies {
             (sent > 0 && since >= UNANSWERED).then_some((inode, sent))
         };
         let silent: BTreeSet<Silence> =
-            sockets::descriptors(std::process::id()).into_iter().filter_map(silence).collect();
+            Inspected(std::process::id()).sockets().into_iter().filter_map(silence).collect();
         let copied = |pid| Memory::of(pid).ok().and_then(|memory| memory.copied(LIMIT)).map(Arc::new);
         for copy in self.nodes.iter_mut().filter(|copy| silent.contains(&copy.reason)) {
             if let Earlier::Once(first) = &copy.memory {
@@ -114,7 +114,7 @@ impl Copies {
 }
 
 fn cancels_requests(pid: u32) -> bool {
-    File::open(format!("/proc/{pid}/exe")).ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
+    Inspected(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
 }
 
 /// The memory of a node while a connection to it was silent, if that silence lasted until a moment ago.

@@ -15,10 +15,11 @@ use super::thread::{Call, Thread};
 const FRAMES: usize = 200;
 
 /// Where tokio and this crate park the threads that have no work.
-const PARKED: [&str; 6] = [
+const PARKED: [&str; 7] = [
     "multi_thread::park::",
     "blocking::pool::Inner",
     "peer_runtime::node::lead",
+    "peer_runtime::os::linux::wakeups::Wakeups",
     "peer_runtime::protocol::link::",
     // In servers of earlier releases.
     "peer_runtime::link::",
@@ -105,7 +106,13 @@ fn addresses<D: std::ops::Deref<Target = [u8]>>(
         thread.stack.get(at..at + 8).and_then(|word| word.try_into().ok()).map(u64::from_ne_bytes).ok_or(())
     };
     let [first, second, third] = registers.unwind;
-    let (mut state, mut addresses) = (UnwindRegsNative::new(first, second, third), Vec::new());
+    #[cfg(target_arch = "x86_64")]
+    let mut state = UnwindRegsNative::new(first, second, third);
+    // With pointer authentication, the upper 16 bits of a return address are a signature.
+    #[cfg(target_arch = "aarch64")]
+    let mut state =
+        UnwindRegsNative::new_with_ptr_auth_mask(framehop::aarch64::PtrAuthMask(u64::MAX >> 16), first, second, third);
+    let mut addresses = Vec::new();
     let mut next = Some(FrameAddress::from_instruction_pointer(registers.pc));
     while let Some(frame) = next.filter(|_| addresses.len() < FRAMES) {
         #[cfg(target_arch = "x86_64")]

@@ -1,7 +1,6 @@
 //! Traces a process, and copies the stack of a thread that faults or exits with an error.
 
 use std::fmt;
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,11 +8,13 @@ use tokio::sync::oneshot;
 
 use crate::api::options::EnvValue;
 use crate::diag::reason::Reason;
+use crate::os::Inspected;
 use crate::os::crash_notice::{CrashNotice, CrashReport};
 use crate::os::elf::Elf;
+use crate::os::processes;
 use crate::os::tracer;
 use crate::os::{self, Stop, StopCause};
-use crate::process::client::request::{OWN, SpawnRequest};
+use crate::process::client::request::SpawnRequest;
 use crate::stacks;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
@@ -51,7 +52,7 @@ impl CrashWatch {
             Some(_) => None,
             None => setting::text(name),
         };
-        let by_default = is_relayed || request.program != Path::new(OWN);
+        let by_default = is_relayed || request.program != processes::own_executable();
         // A thread has one tracer. A debugger needs to be it, and so does the leak check of a sanitizer.
         let is_debugged = debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
         variable("PEER_TRACE").map_or(by_default, |value| !setting::is_off(&value))
@@ -66,7 +67,7 @@ impl CrashWatch {
         let watch = Self(Arc::clone(&observed));
         let observe = move |stop: &Stop| {
             observed.lock().update(stop);
-            stop.cause != StopCause::Exec || is_traceable(format!("/proc/{pid}/exe").as_ref())
+            stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
         };
         tracer::trace(pid, observe).then_some(watch)
     }
@@ -145,7 +146,7 @@ impl Crash {
 
 /// Whether one of the signal sets of a thread contains `signal`.
 fn is_in(set: &str, tid: u32, signal: i32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{tid}/status")).unwrap_or_default();
+    let status = Inspected(tid).status().unwrap_or_default();
     let bits = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix(set)?.trim(), 16).ok());
     bits.is_some_and(|bits| bits >> (signal - 1) & 1 == 1)
 }

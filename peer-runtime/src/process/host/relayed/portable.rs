@@ -14,8 +14,8 @@ use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::os;
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
+use crate::os::processes;
 use crate::os::secure_dir;
-use crate::process::client::OWN;
 use crate::resources;
 use crate::util::name;
 
@@ -69,7 +69,7 @@ fn fill(folder: &Path) -> io::Result<()> {
 
 /// The name and the content of each file of a copy that runs in `folder`. The executable comes last.
 pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
-    let mut executable = fs::read(OWN)?;
+    let mut executable = fs::read(processes::own_executable())?;
     let mut files = Vec::new();
     if let Some(loader) = set_loader(&mut executable, folder) {
         files.push((LOADER.into(), fs::read(loader)?));

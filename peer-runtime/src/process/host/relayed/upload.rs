@@ -14,7 +14,8 @@ use crate::api::options::StartOptions;
 use crate::diag::reason::Reason;
 use crate::os;
 use crate::os::loader::{EXECUTABLE, PORTABLE};
-use crate::process::client::{self, OWN, Output, SpawnRequest, Spawned};
+use crate::os::processes;
+use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch;
 use crate::protocol::link::reader::Reader;
 
@@ -47,7 +48,7 @@ impl Upload {
             let folder = folder.to_owned();
             let read = move || match folder.ends_with(PORTABLE) {
                 true => portable::files(&folder),
-                false => Ok(vec![(EXECUTABLE.into(), std::fs::read(OWN)?)]),
+                false => Ok(vec![(EXECUTABLE.into(), std::fs::read(processes::own_executable())?)]),
             };
             // Not on the I/O thread: the files are large.
             self.files = tokio::task::spawn_blocking(read).await??.into();

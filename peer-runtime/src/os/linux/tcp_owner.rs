@@ -1,17 +1,19 @@
 //! The process at the other end of a TCP connection on this machine.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::{fs, io};
 
 use socket2::SockRef;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one below it.
-pub(super) fn is_of(socket: &OwnedFd, pid: u32) -> bool {
+pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
-    let address = |address: std::io::Result<socket2::SockAddr>| address.ok()?.as_socket();
-    let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else { return false };
-    inode(theirs, ours).is_some_and(|inode| has(pid, &format!("socket:[{inode}]")))
+    let address = |address: io::Result<socket2::SockAddr>| address.ok()?.as_socket();
+    let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else {
+        return Ok(false);
+    };
+    Ok(inode(theirs, ours).is_some_and(|inode| has(pid, &format!("socket:[{inode}]"))))
 }
 
 /// The number of the socket that is connected from `local` to `remote`.

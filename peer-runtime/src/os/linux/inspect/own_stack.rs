@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 
 use libc::{c_int, c_void};
 
-use super::crash;
+use super::registers::{Registers, Snapshot};
+use crate::os::linux::crash;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 
@@ -17,8 +18,7 @@ const STACK: usize = 256 << 10;
 
 /// What the thread writes.
 struct Copy {
-    registers: [u64; 3],
-    futex: Option<u64>,
+    registers: Snapshot,
     stack: Vec<u8>,
     /// `/proc/self/mem`: a read stops at memory that is not mapped, where a copy would crash.
     memory: RawFd,
@@ -32,12 +32,12 @@ static TID: AtomicU32 = AtomicU32::new(0);
 /// Taken by that thread.
 static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 
-/// Returns the registers of a thread, the futex for which it waits, and its stack from the stack pointer on. Returns
+/// Returns the registers of a thread, and its stack from the stack pointer on. Returns
 /// `None` if it does not do that until the deadline, because it has ended or blocks the signal.
-pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<([u64; 3], Option<u64>, Vec<u8>)> {
+pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<(Registers, Vec<u8>)> {
     let memory = File::open("/proc/self/mem").ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
-    let copy = Copy { registers: [0; 3], futex: None, stack: vec![0; STACK], memory: descriptor, is_done };
+    let copy = Copy { registers: Snapshot::default(), stack: vec![0; STACK], memory: descriptor, is_done };
     let _turn = TURN.lock();
     let copy = Box::into_raw(Box::new(copy));
     TID.store(tid, Ordering::Release);
@@ -62,19 +62,19 @@ pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<([u64; 3], Opti
             }
             std::thread::yield_now();
         }
-        let Copy { registers, futex, stack, .. } = *Box::from_raw(copy);
-        Some((registers, futex, stack))
+        let Copy { registers, stack, .. } = *Box::from_raw(copy);
+        Some((registers.for_unwinding(), stack))
     }
 }
 
 /// Returns the registers and the stack of the calling thread.
 #[inline(never)]
-pub(crate) fn copy_own_stack() -> Option<([u64; 3], Vec<u8>)> {
+pub(crate) fn copy_own_stack() -> Option<(Registers, Vec<u8>)> {
     let (memory, mut stack) = (File::open("/proc/self/mem").ok()?, vec![0; STACK]);
     let registers = crash::registers(&crash::own_context());
     let size = memory.read_at(&mut stack, registers[1]).ok()?;
     stack.truncate(size);
-    Some((registers, stack))
+    Some((Registers::at_crash(registers), stack))
 }
 
 unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
@@ -88,9 +88,9 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
         let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
         if !copy.is_null() {
             let errno = *libc::__errno_location();
-            let registers = crash::registers(&*context.cast());
-            ((*copy).registers, (*copy).futex) = (registers, futex(&*context.cast()));
-            let (stack, start) = (&mut (*copy).stack, libc::off_t::try_from(registers[1]).unwrap_or_default());
+            (*copy).registers = Snapshot::at_signal(&*context.cast());
+            let (stack, start) =
+                (&mut (*copy).stack, libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default());
             let read = libc::pread((*copy).memory, stack.as_mut_ptr().cast(), stack.len(), start);
             // This frees nothing: the capacity stays.
             stack.truncate(usize::try_from(read).unwrap_or_default());
@@ -100,21 +100,8 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
     }
 }
 
-/// The futex for which the thread waited when the signal came.
-#[cfg(target_arch = "x86_64")]
-fn futex(context: &libc::ucontext_t) -> Option<u64> {
-    let register = |number: c_int| context.uc_mcontext.gregs[usize::try_from(number).unwrap_or_default()];
-    // The kernel has prepared the system call to start again.
-    (register(libc::REG_RAX) == libc::SYS_futex).then(|| register(libc::REG_RDI).cast_unsigned())
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-fn futex(_: &libc::ucontext_t) -> Option<u64> {
-    None
-}
-
 /// The number of the calling thread.
 pub(crate) fn thread_id() -> u32 {
-    // SAFETY: takes nothing, and cannot fail.
-    unsafe { libc::gettid() }.unsigned_abs()
+    // glibc has this function only since 2.30.
+    rustix::thread::gettid().as_raw_nonzero().get().unsigned_abs()
 }

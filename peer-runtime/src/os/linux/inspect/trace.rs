@@ -6,7 +6,10 @@ use std::os::unix::thread::JoinHandleExt;
 use std::ptr;
 use std::thread::JoinHandle;
 
-use libc::{c_int, c_uint, user_regs_struct};
+use libc::{c_int, c_uint};
+
+use super::registers::Snapshot;
+use crate::os::unix::crash_notice::FrameRegisters;
 
 /// Why a traced thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,25 +80,12 @@ impl Stop {
         }
     }
 
-    /// The registers in the order of `Registers::at_crash`, and the exit status if this thread ends its process.
-    pub(crate) fn registers(&self) -> Option<([u64; 3], Option<u8>)> {
-        // SAFETY: zeroes are valid registers, and the kernel writes at most as many bytes as the vector says.
-        let (is_read, all) = unsafe {
-            let mut all: user_regs_struct = zeroed();
-            let mut vector = libc::iovec { iov_base: (&raw mut all).cast(), iov_len: size_of_val(&all) };
-            let vector = (&raw mut vector).expose_provenance();
-            (request(libc::PTRACE_GETREGSET, self.tid, GENERAL_REGISTERS, vector), all)
-        };
-        #[cfg(target_arch = "x86_64")]
-        let (registers, call, argument) = ([all.rip, all.rsp, all.rbp], all.orig_rax, all.rdi);
-        #[cfg(target_arch = "aarch64")]
-        let (registers, call, argument) = ([all.pc, all.sp, all.regs[29]], all.regs[8], all.regs[0]);
-        is_read.then_some((registers, (call.cast_signed() == libc::SYS_exit_group).then_some(argument as u8)))
+    /// The registers, and the exit status if this thread ends its process.
+    pub(crate) fn registers(&self) -> Option<(FrameRegisters, Option<u8>)> {
+        let snapshot = Snapshot::read(self.tid).ok()?;
+        Some((snapshot.frame, snapshot.argument_of(libc::SYS_exit_group).map(|status| status as u8)))
     }
 }
-
-/// `NT_PRSTATUS` of `elf.h`.
-const GENERAL_REGISTERS: usize = 1;
 
 impl Drop for Stop {
     fn drop(&mut self) {
@@ -137,7 +127,7 @@ fn restart_socket_call(tid: u32) {
     ];
     // SAFETY: zeroes are valid registers, and both requests take their address.
     unsafe {
-        let mut all: user_regs_struct = zeroed();
+        let mut all: libc::user_regs_struct = zeroed();
         request(libc::PTRACE_GETREGS, tid, 0, (&raw mut all).expose_provenance());
         if all.rax.cast_signed() == -i64::from(libc::EINTR) && calls.contains(&all.orig_rax.cast_signed()) {
             all.rax = (-RESTART).cast_unsigned();

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak, mpsc};
 use std::thread::{self, JoinHandle};
 
-use crate::os::{self, Stop};
+use super::own_stack::thread_id;
+use super::process::Inspected;
+use super::trace::{Stop, interrupt, next_stop, seize};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, READ, STOP_POLL};
 
@@ -47,7 +49,7 @@ pub(crate) fn suspend(pid: u32) -> Option<Suspension> {
             *tracer.thread.lock() = Some((thread, tid));
             return None;
         }
-        os::interrupt(&thread);
+        interrupt(&thread);
         thread::park_timeout(STOP_POLL);
     }
     Some(Suspension(tracer))
@@ -68,7 +70,7 @@ impl Tracer {
             if tracer.seize_new_threads() {
                 // A thread that was not traced yet may have started another one.
                 while tracer.seize_new_threads() {}
-                let _ = attached.send(os::thread_id()); // The receiver waits for this.
+                let _ = attached.send(thread_id()); // The receiver waits for this.
                 tracer.follow();
             }
         });
@@ -79,14 +81,12 @@ impl Tracer {
 
     /// Returns whether there were any.
     fn seize_new_threads(&self) -> bool {
-        let tasks = fs::read_dir(format!("/proc/{}/task", self.pid)).into_iter().flatten();
-        let tids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
-        tids.filter(|tid| os::seize(*tid)).count() > 0
+        Inspected(self.pid).threads().filter(|tid| seize(*tid)).count() > 0
     }
 
     fn follow(&self) {
         while !self.must_leave.load(Ordering::Acquire) {
-            match os::next_stop() {
+            match next_stop() {
                 Ok(Some(stop)) if !(self.observe)(&stop) => return,
                 Err(error) if error.kind() != io::ErrorKind::Interrupted => return,
                 Ok(_) | Err(_) => {}

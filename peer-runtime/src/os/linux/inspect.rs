@@ -1,0 +1,18 @@
+//! What the feature `stacks` reads of a process: registers, memory, threads and sockets.
+
+mod map;
+mod own_stack;
+mod process;
+mod ptrace;
+mod registers;
+mod tcp_info;
+mod trace;
+pub(crate) mod tracer;
+
+pub(crate) use map::map_file;
+pub(crate) use own_stack::{copy_own_stack, copy_stack, thread_id};
+pub(crate) use process::Inspected;
+pub(crate) use ptrace::TracedThread;
+pub(crate) use registers::Registers;
+pub(crate) use tcp_info::tcp_silence;
+pub(crate) use trace::{Stop, StopCause};
