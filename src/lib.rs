@@ -116,6 +116,8 @@ pub use peer_runtime::{
     Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
     UNLIMITED, WaitBoot, barrier, eventually, free_port, mailbox, priv_dir, random_name, scope, start, start_link,
 };
+#[cfg(feature = "faults")]
+pub use peer_runtime::{Disk, FileLoss, PowerLoss};
 #[cfg(feature = "test")]
 pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
 

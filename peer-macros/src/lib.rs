@@ -98,6 +98,8 @@ pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `args = ["--port", 7000]`, `env = [("RUST_LOG", "debug")]`, `peer_down = "crash"`, `shutdown = Shutdown::Close`, `wait_boot = ..`, `on = Host::ssh("db1")`, `files = ..`, `input = ..` | start options of these nodes. These, `exec`, `program` and `ready` also take a closure that computes the value from a `&Member` | those of `StartOptions` |
 /// | `each = start_member` | an `async fn(Peer, usize)` that prepares each of these nodes, by rank; it runs when all have booted, and after each `restart()` | |
 /// | `own_dirs` | gives each of these nodes a working directory of its own, as the option `own_dir` does | |
+/// | `disks` | puts each of these directories on a disk that can lose power, as the option `disk` does; needs the feature `faults` | |
+/// | `fillable` | lets the test fill these disks, as the option `fillable` does | |
 /// | `leaks = "fail"` | what to do about leaked processes: `"report"` them, or `"fail"` the test | `"report"` |
 /// | `crashes = "report"` | what to do if a linked peer crashed and the test did not notice: `"fail"` the test, `"report"` or `"ignore"` the crash | `"fail"` |
 /// | `repeat = 3` | the number of rounds; with 0 the test does not run | 1 |

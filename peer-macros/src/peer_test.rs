@@ -13,7 +13,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 16] = [
+const KNOWN: [&str; 18] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -28,6 +28,8 @@ const KNOWN: [&str; 16] = [
     "weight = 8",
     "exclusive",
     "own_dirs",
+    "disks",
+    "fillable",
     "ports = [\"client\", \"raft\"]",
     path::CRATE,
 ];
@@ -74,7 +76,10 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         _ => {}
     }
-    for option in ["program", "ready", "ports", "files", "input"].iter().filter_map(|name| arguments.get(name)) {
+    for option in ["program", "ready", "ports", "files", "input", "disks", "fillable"]
+        .iter()
+        .filter_map(|name| arguments.get(name))
+    {
         if !has_nodes {
             errors.at(&option.name, format!("`{}` needs nodes: add `nodes = 3`", option.name));
         } else if option.name == "program" && arguments.get("everywhere").is_some() {

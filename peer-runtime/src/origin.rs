@@ -12,6 +12,8 @@ mod connection;
 mod control;
 mod crash_site;
 mod describe;
+#[cfg(feature = "faults")]
+pub(crate) mod disk;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang/none.rs")]
 pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]

@@ -66,6 +66,8 @@ pub struct StartOptions {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
+    pub(crate) disk: bool,
+    pub(crate) fillable: bool,
     pub(crate) files: Vec<PathBuf>,
     pub(crate) wait_boot: WaitBoot,
     pub(crate) shutdown: Shutdown,
@@ -299,6 +301,22 @@ impl StartOptions {
         self
     }
 
+    /// Puts the peer's directory on a simulated disk, for `Peer::power_off` and `Peer::disk`. Implies
+    /// [`own_dir`](Self::own_dir). Default: `false`. OTP has no such option.
+    ///
+    /// The start fails with `is_bad_option` without the feature `faults`, and for a peer on another host.
+    pub fn disk(mut self, disk: bool) -> Self {
+        self.disk = disk;
+        self
+    }
+
+    /// Lets the test fill the peer's disk. Implies [`disk`](Self::disk). Every `write` of the peer then waits for the
+    /// origin, also one to a socket. Default: `false`. OTP has no such option.
+    pub fn fillable(mut self, fillable: bool) -> Self {
+        self.fillable = fillable;
+        self
+    }
+
     /// Copies files and directories of this machine into the peer's own directory, before its first start. Each keeps its
     /// name. Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
@@ -438,6 +456,8 @@ impl fmt::Display for StartOptions {
             ("args", (!self.args.is_empty()).then(|| format!("{:?}", self.args))),
             ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
+            ("disk", self.disk.then(|| "true".to_owned())),
+            ("fillable", self.fillable.then(|| "true".to_owned())),
             ("files", (!self.files.is_empty()).then(|| format!("{:?}", self.files))),
             ("current_dir", self.current_dir.as_ref().map(|dir| format!("{dir:?}"))),
             ("wait_boot", Some(self.wait_boot.to_string()).filter(|wait| *wait != defaults.wait_boot.to_string())),

@@ -25,6 +25,7 @@ use super::shared::{How, Parts, PeerShared};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
+use crate::disk::Device;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
 use crate::process::host::{self, HostConnection, Stay};
@@ -89,6 +90,7 @@ impl Drop for Unfinished {
 
 pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: bool) -> Start {
     Start(Box::pin(async move {
+        options.imply();
         // Not on the I/O thread, since `post_process_args` is code of the user.
         launch::place(&mut options)?;
         options.verify()?;
@@ -106,10 +108,11 @@ pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: 
             options.current_dir = Some(directory);
         }
         let request = launch::request(&options)?;
+        let disk = options.disk.then(|| Device::new(&name, &options, owner.clone())).transpose()?;
         let (early, spawned) = oneshot::channel();
         let starting = owner.starting();
         io_thread::spawn(async move {
-            let launch_spec = LaunchSpec::new(name, options, request, owner, linked);
+            let launch_spec = LaunchSpec::new(name, options, request, owner, linked, disk);
             let begun = match begin(&launch_spec, SpawnRequest::clone(&launch_spec.request)).await {
                 Ok((shared, booted)) => {
                     let handle = Handle::new(launch_spec, shared);
@@ -221,7 +224,11 @@ pub(super) async fn begin(
     let command_line =
         if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
     let readiness = Readiness::before(&*address::for_readiness(options, host.as_deref())?).await?;
-    let spawned = spawn(request, name, &node, options, host.as_ref()).await?;
+    let (spawn, disk) = (|request| spawn(request, name, &node, options, host.as_ref()), launch_spec.disk.clone());
+    let spawned = match &disk {
+        Some(disk) => disk.spawn(request, spawn).await?,
+        None => spawn(request).await?,
+    };
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (shared, ends) = PeerShared::new(Parts {
         directory: spec.directory.clone(),
@@ -249,7 +256,19 @@ pub(super) async fn begin(
         message::small(&ToPeer::Boot(spec.clone()))
     };
     let peer = Arc::clone(&shared);
-    control::spawn(control::New { shared, ends, spawned, listener, reservation, spec, boot, waiter, begun, readiness });
+    control::spawn(control::New {
+        shared,
+        ends,
+        spawned,
+        listener,
+        reservation,
+        spec,
+        boot,
+        waiter,
+        begun,
+        readiness,
+        disk,
+    });
     Ok((peer, result))
 }
 

@@ -24,6 +24,7 @@ use crate::api::owner::PeerEvent;
 use crate::diag::error::Error;
 use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
+use crate::disk::Device;
 use crate::process::client::{Process, Spawned};
 use crate::protocol::link::tcp::Listener;
 use crate::protocol::wire::message::{self, BootSpec, Connect, ToPeer};
@@ -75,6 +76,7 @@ pub(super) struct New {
     pub(super) begun: Instant,
     /// Set for a program, and for a node with the option `ready`.
     pub(super) readiness: Option<Arc<Readiness>>,
+    pub(super) disk: Option<Device>,
 }
 
 enum Cause {
@@ -115,6 +117,7 @@ struct Control {
     begun: Instant,
     /// Set until the peer is ready.
     readiness: Option<Arc<Readiness>>,
+    disk: Option<Device>,
 }
 
 /// Whether `PEER_BOOT_DEBUG` requests every step of a boot.
@@ -127,10 +130,10 @@ pub(super) fn spawn(new: New) {
 }
 
 async fn run(new: New) {
-    let New { shared, mut ends, spawned, listener, reservation, spec, boot, waiter, begun, readiness } = new;
+    let New { shared, mut ends, spawned, listener, reservation, spec, boot, waiter, begun, readiness, disk } = new;
     let Spawned { process, stdin, frames, mut console } = spawned;
     let heard = Arc::new(AtomicBool::new(true));
-    let mut control = Control { shared: Arc::clone(&shared), process, waiter, begun, readiness };
+    let mut control = Control { shared: Arc::clone(&shared), process, waiter, begun, readiness, disk };
     control.step(&format!("spawned as os pid {}", shared.os_pid()));
     let (events, mut inbox) = mpsc::unbounded_channel();
     let (ended, ending) = watch::channel(false);
@@ -185,6 +188,9 @@ async fn run(new: New) {
         end.failed_stop.as_ref().filter(|(_, limit)| limit.is_none()).map_or(&end.reason, |(reason, _)| reason);
     post_mortem::examine(&control.shared, reason, spec.is_watched).await;
     upkeep.abort();
+    if let Some(disk) = &control.disk {
+        disk.after_end().await;
+    }
     drop(reservation);
     control.finish(end, ended_at);
 }
@@ -308,6 +314,9 @@ impl Control {
         if policy == Shutdown::Close {
             // `stop` does not wait with this policy.
             let _ = stopped.done.take().map(|done| done.send(()));
+        }
+        if let Some(disk) = &self.disk {
+            disk.before_stop(stopped.reason == Reason::ScopeEnded);
         }
         let before = async {
             // A paused node could not follow the request.

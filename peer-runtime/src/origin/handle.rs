@@ -13,6 +13,7 @@ use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::diag::error::Error;
 use crate::diag::state::PeerState;
+use crate::disk::Device;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
 use crate::util::mutex::Mutex;
@@ -49,6 +50,7 @@ pub(super) struct LaunchSpec {
     pub(super) command_line: Arc<[OsString]>,
     pub(super) owner: Arc<dyn Adopter>,
     pub(super) linked: bool,
+    pub(super) disk: Option<Device>,
     /// The directory on another host that has the peer's files.
     pub(super) copied_to: Arc<Mutex<Option<PathBuf>>>,
 }
@@ -60,13 +62,24 @@ impl LaunchSpec {
         request: SpawnRequest,
         owner: Arc<dyn Adopter>,
         linked: bool,
+        disk: Option<Device>,
     ) -> Self {
         options.name = Some(name.clone());
         let command_line = launch::command_line(&request).into();
         // If it is unknown, a restart uses the current directory.
         let directory = std::env::current_dir().ok().map(Into::into);
         let (options, request) = (Arc::new(options), Arc::new(request));
-        Self { name: name.into(), options, request, directory, command_line, owner, linked, copied_to: Arc::default() }
+        Self {
+            name: name.into(),
+            options,
+            request,
+            directory,
+            command_line,
+            owner,
+            linked,
+            disk,
+            copied_to: Arc::default(),
+        }
     }
 
     /// The request of a restart. It uses the same directory, even if the origin has changed its own.
@@ -115,7 +128,7 @@ impl Handle {
     }
 }
 
-/// The restart of a peer that is in progress. There is only one at a time.
+/// The restart or power loss of a peer that is in progress. There is only one at a time.
 pub(super) struct Restarting(Arc<Handle>);
 
 impl Restarting {

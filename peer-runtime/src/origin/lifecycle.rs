@@ -86,6 +86,42 @@ impl Peer {
         }
     }
 
+    /// Cuts the power: kills the node as [`kill`](Self::kill) does, and returns its directory to what it had synced,
+    /// names included. [`restart`](Self::restart) starts it again. Needs the feature `faults`. OTP has no such function.
+    ///
+    /// It also works on a node that is down: an exit or a kill syncs nothing. If the future is dropped, the power loss
+    /// continues.
+    ///
+    /// # Errors
+    /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk); `is_noproc` during a restart.
+    /// If the disk could not follow the node's syncs, the error says why, and no file changes.
+    ///
+    /// ```no_run
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn save() { std::fs::write("vote", "3").unwrap() }
+    /// #[peer_test(nodes = 1, disks)]
+    /// async fn an_unsynced_vote_is_lost(nodes: Nodes) -> peer::Result {
+    ///     nodes[0].call(save, ()).await?;
+    ///     assert_eq!(nodes[0].power_off().await?.bytes(), 1);
+    ///     Ok(())
+    /// }
+    /// # fn main() {}
+    /// ```
+    #[cfg(feature = "faults")]
+    pub fn power_off(&self) -> impl Future<Output = Result<crate::disk::PowerLoss, Error>> + Send + use<> {
+        self.disk().power_off()
+    }
+
+    /// Returns the disk of the peer, which can hold, delay or fail syncs. Needs the feature `faults`. OTP has no such
+    /// function.
+    ///
+    /// See [`Disk`](crate::Disk) for an example.
+    #[cfg(feature = "faults")]
+    pub fn disk(&self) -> super::disk::Disk {
+        super::disk::Disk(self.clone())
+    }
+
     /// Sends `signal` to the node's process alone. It does not wait for the effect: use [`gone`](Self::gone) or
     /// [`wait_for_line`](Self::wait_for_line). Behind a prefix that keeps running, such as `strace`, the node gets the
     /// signal. A paused peer gets it after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.

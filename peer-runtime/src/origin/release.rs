@@ -44,6 +44,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
         // Cargo sets it for tests.
         current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
         output: Output::Separate,
+        intercept: None,
     };
     let failed = |what: String| {
         let program = program.to_string_lossy();

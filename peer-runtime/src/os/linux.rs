@@ -2,10 +2,13 @@
 
 mod clone;
 mod crash;
+#[cfg(feature = "faults")]
+pub(crate) mod disk;
 mod files;
 mod handle;
 #[cfg(stacks)]
 mod inspect;
+pub(crate) mod interception;
 mod last_words;
 mod leases;
 mod libraries;

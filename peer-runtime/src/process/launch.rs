@@ -73,7 +73,7 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         _ => Output::Inherited,
     };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, output })
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None })
 }
 
 /// The process to spawn for a command beside the peer of `options`, with the peer's environment and directory.
@@ -85,6 +85,7 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
         env: options.env.clone(),
         current_dir: options.current_dir.clone(),
         output: Output::Console,
+        intercept: None,
     }
 }
 

@@ -47,6 +47,7 @@ impl StartOptions {
             );
         }
         self.verify_erlang()?;
+        self.verify_disk()?;
         self.verify_launcher()?;
         self.verify_program()?;
         self.verify_ready()?;
@@ -98,6 +99,12 @@ impl StartOptions {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Sets the options that others imply.
+    pub(crate) fn imply(&mut self) {
+        self.disk |= self.fillable;
+        self.own_dir |= self.disk;
     }
 
     /// Makes paths absolute, so that a restart finds them after the origin has changed its directory.
@@ -162,6 +169,18 @@ impl StartOptions {
         }
         if self.host.is_some() {
             return refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`");
+        }
+        Ok(())
+    }
+
+    fn verify_disk(&self) -> Result<(), Error> {
+        if self.disk
+            && (self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some())
+        {
+            return refuse("disk", true, "it works only for a peer on this machine, outside containers");
+        }
+        if self.disk && self.current_dir.is_some() {
+            return refuse("disk", true, "it gives the peer a directory of its own: remove `current_dir`");
         }
         Ok(())
     }

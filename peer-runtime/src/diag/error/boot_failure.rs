@@ -86,6 +86,10 @@ impl SpawnProblem {
             return Some(format!("cargo does not build the programs of other packages: run `{command}`"));
         }
         Some(match kind {
+            io::ErrorKind::ResourceBusy if errno.is_none() => {
+                "disks need Linux 5.14 on x86_64 or aarch64, and no other seccomp listener above the test; WSL2 has one with \
+                 `networkingMode=mirrored`".to_owned()
+            }
             NotFound if Path::new(program).exists() => {
                 format!("`{program}` exists, but the interpreter in its `#!` line or its dynamic linker does not")
             }

@@ -106,6 +106,10 @@ pub struct Test {
     pub exclusive: bool,
     /// Whether each of its nodes works in a directory of its own.
     pub own_dirs: bool,
+    /// Whether each of its nodes has a simulated disk.
+    pub disks: bool,
+    /// Whether it can fill these disks.
+    pub fillable: bool,
     /// Its body.
     pub body: Body,
 }
@@ -136,6 +140,8 @@ impl Test {
         weight: None,
         exclusive: false,
         own_dirs: false,
+        disks: false,
+        fillable: false,
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
 

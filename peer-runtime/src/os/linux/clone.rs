@@ -8,6 +8,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::ptr;
 use std::sync::OnceLock;
 
+use super::interception::Interception;
 use super::signals::SignalFd;
 use crate::os::unix::{SpawnPlan, Step};
 
@@ -28,6 +29,7 @@ struct Shared<'a> {
     parent: libc::pid_t,
     /// The highest open descriptor if the kernel cannot close them all at once, and 0 if it can.
     highest: RawFd,
+    interception: Option<Interception>,
     problem: Option<(Step, c_int)>,
 }
 
@@ -41,6 +43,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
         // SAFETY: it always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
+        interception: plan.intercept.map(Interception::prepare).transpose().map_err(|error| (Step::Fork, error))?,
         problem: None,
     };
     let mut stack = vec![0_u128; STACK / size_of::<u128>()];
@@ -116,6 +119,9 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, ptr::null_mut());
+        if let Some(interception) = &shared.interception {
+            interception.begin().map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
+        }
         close_all_but_standard(shared.highest);
         let mut refused = libc::ENOENT;
         for program in plan.programs {

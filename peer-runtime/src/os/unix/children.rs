@@ -20,6 +20,8 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
+    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the origin refuses disks there"))]
+    pub(crate) intercept: Option<&'a Intercept>,
 }
 
 /// The step at which a spawn failed.
@@ -29,6 +31,7 @@ pub(crate) enum Step {
     Fork,
     Directory,
     Execute,
+    Intercept,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,4 +60,12 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
             };
         }
     }
+}
+
+/// Asks that the origin receives the syncs of a process, for its simulated disk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Intercept {
+    /// The name of the socket at which the origin waits.
+    pub(crate) inbox: Vec<u8>,
+    pub(crate) with_writes: bool,
 }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use crate::api::options::EnvValue;
 use crate::os;
+use crate::os::Intercept;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes;
@@ -32,6 +33,7 @@ pub(crate) struct SpawnRequest {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) output: Output,
+    pub(crate) intercept: Option<Intercept>,
 }
 
 impl SpawnRequest {
@@ -82,6 +84,7 @@ impl SpawnRequest {
             directory_matters: self.current_dir.is_some(),
             is_guard: false,
             is_held: false,
+            intercept: self.intercept.clone(),
         }
     }
 }
@@ -91,6 +94,10 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
     let error = io::Error::from_raw_os_error(errno);
     match step {
         Step::Name | Step::Fork | Step::Execute => error,
+        Step::Intercept => io::Error::new(
+            io::ErrorKind::ResourceBusy,
+            format!("the kernel refuses the seccomp listener of `disk`: {error}"),
+        ),
         Step::Directory => not_entered(&error),
     }
 }

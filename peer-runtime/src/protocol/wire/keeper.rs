@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::api::options::Signal;
+use crate::os::Intercept;
 use crate::os::process_tag::ProcessTag;
 pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
 pub(crate) use crate::os::{Exit, Step};
@@ -60,6 +61,7 @@ pub(crate) struct Spawn {
     pub(crate) is_guard: bool,
     /// The keeper stops the process at once. The origin begins to trace it, and then continues it.
     pub(crate) is_held: bool,
+    pub(crate) intercept: Option<Intercept>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

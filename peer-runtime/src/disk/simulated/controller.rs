@@ -1,0 +1,215 @@
+//! The thread of a disk. It answers the suspended system calls of the peer, and runs the requests of the test.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use rustix::io::Errno;
+use tokio::sync::oneshot;
+
+use super::faults::{Faults, Remark, SyncFault};
+use super::image::Image;
+use super::loss::PowerLoss;
+use super::restore::restore;
+use crate::os::disk::{self, Effect, Inode};
+use crate::os::seccomp::{Answer, Listener, Notification};
+
+pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
+
+/// A suspended system call.
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) listener: Arc<Listener>,
+    pub(super) notification: Notification,
+}
+
+impl Call {
+    pub(super) fn answer(&self, answer: Answer) {
+        self.listener.answer(&self.notification, answer);
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.listener.is_waiting(&self.notification)
+    }
+}
+
+/// A sync of this disk that has no answer yet.
+struct PendingSync {
+    call: Call,
+    effects: Vec<Effect>,
+    path: PathBuf,
+    since: Instant,
+}
+
+pub(super) struct Controller {
+    pub(super) image: Image,
+    pub(super) faults: Faults,
+    pending: VecDeque<PendingSync>,
+    /// They wait for the path of a held sync.
+    pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
+    /// Why the image may lack something that was synced. The peer runs on, but a power loss is refused.
+    problem: Option<io::Error>,
+}
+
+impl Controller {
+    pub(super) fn new(image: Image, faults: Faults) -> Self {
+        Self { image, faults, pending: VecDeque::new(), watchers: Vec::new(), problem: None }
+    }
+
+    pub(super) fn run(mut self, jobs: &Receiver<Job>) {
+        loop {
+            match jobs.recv_timeout(self.advance()) {
+                Ok(job) => job(&mut self),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    /// Answers the syncs that are due. Returns the time until the next one is.
+    fn advance(&mut self) -> Duration {
+        let fault = self.faults.sync();
+        if fault == Some(SyncFault::Hold) {
+            if let Some(sync) = self.pending.front() {
+                // A watcher may have given up.
+                self.watchers.drain(..).for_each(|watcher| drop(watcher.send(sync.path.clone())));
+            }
+            return Duration::MAX;
+        }
+        self.watchers.clear();
+        while let Some(sync) = self.pending.pop_front() {
+            let waited = sync.since.elapsed();
+            match fault {
+                Some(SyncFault::Delay(delay)) if waited < delay => {
+                    self.pending.push_front(sync);
+                    return delay - waited;
+                }
+                Some(SyncFault::Fail) => sync.call.answer(Answer::Error(Errno::IO)),
+                _ => self.complete(&sync.call, &sync.effects, disk::answer_without_kernel(&sync.call.notification)),
+            }
+        }
+        Duration::MAX
+    }
+
+    pub(super) fn receive(&mut self, call: &Call) {
+        // The files of a killed caller cannot be read, and its call has promised nothing.
+        if let Err(error) = self.admit(call)
+            && call.is_waiting()
+        {
+            self.fail(error);
+            call.answer(Answer::Continue);
+        }
+    }
+
+    fn admit(&mut self, call: &Call) -> io::Result<()> {
+        let effects = disk::effects(&call.notification)?;
+        let mut synced = None;
+        for effect in &effects {
+            if let Some(errno) = self.refusal(effect)? {
+                call.answer(Answer::Error(errno));
+                return Ok(());
+            }
+            synced = synced.or(self.synced_path(effect)?);
+        }
+        match synced {
+            Some(path) => {
+                self.pending.push_back(PendingSync { call: call.clone(), effects, path, since: Instant::now() })
+            }
+            None => self.complete(call, &effects, Answer::Continue),
+        }
+        Ok(())
+    }
+
+    fn refusal(&mut self, effect: &Effect) -> io::Result<Option<Errno>> {
+        Ok(match effect {
+            Effect::Allocate(inode) if self.faults.is_full() => self.image.locate(inode)?.map(|_| Errno::NOSPC),
+            Effect::SetUpRing => {
+                self.faults.remark(Remark::Ring, "io_uring is refused (ENOSYS): the disk could not see its syncs");
+                Some(Errno::NOSYS)
+            }
+            _ => None,
+        })
+    }
+
+    /// What the effect syncs on this disk.
+    fn synced_path(&mut self, effect: &Effect) -> io::Result<Option<PathBuf>> {
+        match effect {
+            Effect::SyncAll => Ok(Some(".".into())),
+            Effect::SyncMapped(number) => self.image.find(*number)?.map_or(Ok(None), |file| self.image.locate(&file)),
+            Effect::Sync(inode) => {
+                let path = self.image.locate(inode)?;
+                if path.is_none() && inode.kind.is_file() {
+                    let text = format!("syncs {:?} outside its directory, where no disk fault applies", inode.path()?);
+                    self.faults.remark(Remark::SyncOutside, &text);
+                }
+                Ok(path)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn complete(&mut self, call: &Call, effects: &[Effect], answer: Answer) {
+        if self.problem.is_none()
+            && call.is_waiting()
+            && let Err(error) = effects.iter().try_for_each(|effect| self.apply(call, effect))
+        {
+            self.fail(error);
+        }
+        // Has no effect if a creation has answered.
+        call.answer(answer);
+    }
+
+    fn apply(&mut self, call: &Call, effect: &Effect) -> io::Result<()> {
+        match effect {
+            Effect::Sync(inode) => self.image.sync(inode),
+            Effect::SyncMapped(number) => self.image.find(*number)?.map_or(Ok(()), |file| self.image.sync(&file)),
+            Effect::SyncAll => self.image.sync_all(),
+            Effect::WriteThrough(file) => self.write_through(file),
+            Effect::CreateWriteThrough(creation) if self.image.locate(&creation.directory)?.is_some() => {
+                creation.perform(&call.listener, &call.notification)?.map_or(Ok(()), |file| self.write_through(&file))
+            }
+            Effect::CreateWriteThrough(_) | Effect::Allocate(_) | Effect::SetUpRing => Ok(()),
+        }
+    }
+
+    fn write_through(&mut self, file: &Inode) -> io::Result<()> {
+        if let Some(path) = self.image.locate(file)? {
+            let text =
+                format!("writes {path:?} synchronously: such a file loses nothing, and `O_SYNC` escapes sync faults");
+            self.faults.remark(Remark::WriteThrough, &text);
+        }
+        self.image.write_through(file)
+    }
+
+    pub(super) fn fail(&mut self, error: io::Error) {
+        self.problem.get_or_insert(error);
+    }
+
+    /// Fails if the disk has lost track of the peer.
+    pub(super) fn check(&self) -> io::Result<()> {
+        let Some(problem) = &self.problem else { return Ok(()) };
+        Err(io::Error::other(format!("the disk cannot tell what the node has synced: {problem}")))
+    }
+
+    pub(super) fn process_ended(&mut self) {
+        self.pending.clear();
+        self.watchers.clear();
+        self.faults.end_hold();
+        if let Err(error) = self.image.process_ended() {
+            self.fail(error);
+        }
+    }
+
+    pub(super) fn lose_power(&mut self) -> io::Result<PowerLoss> {
+        self.check()?;
+        self.image.adopt_changes()?;
+        let loss = restore(&self.image)?;
+        self.faults.lost_power(&loss.summary());
+        // The next start takes the whole directory as synced.
+        self.image = Image::empty(&self.image.names.path)?;
+        Ok(loss)
+    }
+}

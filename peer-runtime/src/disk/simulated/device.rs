@@ -1,0 +1,141 @@
+//! The handle to the disk of a peer. The disk lasts over restarts; each process has its own seccomp listener.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
+
+use tokio::sync::oneshot;
+
+use super::controller::{Call, Controller, Job};
+use super::faults::{Faults, Switches, SyncFault};
+use super::image::Image;
+use super::loss::PowerLoss;
+use crate::api::options::StartOptions;
+use crate::api::owner::Owner;
+use crate::diag::error::{Error, ErrorKind};
+use crate::os::Intercept;
+use crate::os::disk::is_plain_write;
+use crate::os::interception::ListenerInbox;
+use crate::os::seccomp::{Answer, Listener};
+use crate::process::client::{SpawnRequest, Spawned};
+use crate::util::threads;
+
+#[derive(Clone)]
+pub(crate) struct Device {
+    jobs: mpsc::Sender<Job>,
+    switches: Arc<Switches>,
+    is_fillable: bool,
+}
+
+impl Device {
+    /// Creates the disk for the directory of a peer.
+    pub(crate) fn new(name: &str, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Self, Error> {
+        let directory = options.current_dir.clone().unwrap_or_default().canonicalize();
+        let image = directory.and_then(|directory| Image::empty(&directory)).map_err(not_started)?;
+        let (faults, (jobs, inbox)) = (Faults::new(name, owner), mpsc::channel());
+        let switches = Arc::clone(&faults.switches);
+        threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox)).map_err(not_started)?;
+        Ok(Self { jobs, switches, is_fillable: options.fillable })
+    }
+
+    /// Has `spawn` start a process whose system calls reach this disk.
+    pub(crate) async fn spawn<F: Future<Output = Result<Spawned, Error>>>(
+        &self,
+        mut request: SpawnRequest,
+        spawn: impl FnOnce(SpawnRequest) -> F,
+    ) -> Result<Spawned, Error> {
+        let prepared = self.ask(|disk| {
+            disk.faults.power_on();
+            disk.image.adopt_changes()
+        });
+        let inbox = prepared.await.and_then(|()| ListenerInbox::open()).map_err(not_started)?;
+        request.intercept = Some(Intercept { inbox: inbox.name.clone(), with_writes: self.is_fillable });
+        let spawned = spawn(request).await?;
+        let device = self.clone();
+        let listen = |listener| threads::spawn("peer-disk-calls", move || device.listen(&Arc::new(listener)));
+        inbox.take().and_then(listen).inspect_err(|_| spawned.process.kill()).map_err(not_started)?;
+        Ok(spawned)
+    }
+
+    /// Receives calls on a thread that does nothing slow: until then, a signal can interrupt them.
+    fn listen(&self, listener: &Arc<Listener>) {
+        loop {
+            let call = match listener.next() {
+                Ok(Some(notification)) => Call { listener: Arc::clone(listener), notification },
+                Ok(None) => return,
+                Err(error) => return self.tell(|disk| disk.fail(error)),
+            };
+            if is_plain_write(&call.notification) && !self.switches.is_full.load(Ordering::Acquire) {
+                call.answer(Answer::Continue);
+            } else {
+                self.tell(move |disk| disk.receive(&call));
+            }
+        }
+    }
+
+    /// Releases held syncs, so that the peer can stop in order. The final stop of a peer heals every fault.
+    pub(crate) fn before_stop(&self, is_final: bool) {
+        self.tell(move |disk| if is_final { disk.faults.heal() } else { disk.faults.end_hold() });
+    }
+
+    /// Call it when all processes of the peer have ended, and before the test learns of that.
+    pub(crate) async fn after_end(&self) {
+        self.tell(Controller::process_ended);
+        // Only waits. The next request of the test reports a failure.
+        let _ = self.ask(|_| Ok(())).await;
+    }
+
+    /// Lets no more sync complete until the next start.
+    pub(crate) fn cut_power(&self) {
+        self.switches.is_off.store(true, Ordering::Release);
+    }
+
+    /// Undoes what was not synced. No process of the peer may run.
+    pub(crate) async fn lose_power(&self) -> io::Result<PowerLoss> {
+        self.ask(Controller::lose_power).await
+    }
+
+    pub(crate) async fn inject(&self, fault: SyncFault) -> io::Result<()> {
+        self.ask(move |disk| disk.check().map(|()| disk.faults.set_sync(Some(fault)))).await
+    }
+
+    pub(crate) async fn fill(&self) -> io::Result<()> {
+        self.ask(|disk| disk.check().map(|()| disk.faults.set_full(true))).await
+    }
+
+    /// Fails if a call may have escaped the faults.
+    pub(crate) async fn heal(&self) -> io::Result<()> {
+        self.tell(|disk| disk.faults.heal());
+        self.ask(|disk| disk.check()).await
+    }
+
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        self.ask(|disk| disk.image.sync_all()).await
+    }
+
+    /// Waits for a held sync. Returns `None` if syncs are not held, or no longer.
+    pub(crate) async fn held(&self) -> Option<PathBuf> {
+        let (watcher, path) = oneshot::channel();
+        self.tell(|disk| disk.watchers.push(watcher));
+        path.await.ok()
+    }
+
+    async fn ask<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut Controller) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let (done, result) = oneshot::channel();
+        self.tell(|disk| drop(done.send(job(disk)))); // The caller may have given up.
+        result.await.map_err(|_| io::Error::other("the thread of the disk has panicked"))?
+    }
+
+    fn tell(&self, job: impl FnOnce(&mut Controller) + Send + 'static) {
+        // Fails if the thread has panicked, which `ask` reports.
+        let _ = self.jobs.send(Box::new(job));
+    }
+}
+
+fn not_started(error: io::Error) -> Error {
+    Error::new(ErrorKind::Io, "starting a peer", format!("cannot set up its `disk`: {error}"))
+}

@@ -1,0 +1,161 @@
+//! What survives a power loss: names and contents. Where it is unknown whether something was synced, it survives.
+
+use std::collections::{HashMap, HashSet};
+use std::fs::Metadata;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use super::content::{CAPACITY, Content};
+use super::live::{self, about};
+use super::names::{Changes, Names};
+use crate::os::disk::{Birth, Inode, InodeId, timestamp_barrier};
+
+/// The change time and the length of an inode.
+type Stamp = (i64, i64, u64);
+
+pub(super) struct Image {
+    pub(super) names: Names,
+    /// A file that is missing here is empty.
+    pub(super) contents: HashMap<InodeId, Content>,
+    size: u64,
+    /// Files whose writes need no sync, until the process ends.
+    write_through: HashSet<Birth>,
+    /// Inodes that were synced without a name in the directory. They are copied if they get one.
+    synced_elsewhere: HashSet<Birth>,
+    /// An inode that is older than this, and is moved into the directory, counts as synced.
+    synced_before: SystemTime,
+    /// The directory as the last process left it. The test has made all later changes.
+    left: HashMap<Birth, Stamp>,
+}
+
+impl Image {
+    pub(super) fn empty(path: &Path) -> io::Result<Self> {
+        let (contents, write_through, synced_elsewhere, left) = Default::default();
+        let (names, synced_before) = (Names::new(root_at(path)?)?, SystemTime::UNIX_EPOCH);
+        Ok(Self { names, contents, size: 0, write_through, synced_elsewhere, synced_before, left })
+    }
+
+    /// The relative path of an inode, if it is on this disk.
+    pub(super) fn locate(&self, inode: &Inode) -> io::Result<Option<PathBuf>> {
+        let mut path = inode.path()?;
+        if !path.starts_with(&self.names.path) && !self.names.contains(inode.id) {
+            let Some(link) = live::links(&self.names.path, inode)?.pop() else { return Ok(None) };
+            path = link.inode.path()?;
+        }
+        Ok(Some(self.names.relative(&path)))
+    }
+
+    /// The file of this disk that has this inode number.
+    pub(super) fn find(&self, number: u64) -> io::Result<Option<Inode>> {
+        if let Some(known) = self.names.inodes().find(|inode| inode.id.number == number && inode.kind.is_file()) {
+            return Ok(Some(known.clone()));
+        }
+        let found = live::walk(&self.names.path)?.into_iter().find(|(_, file)| file.ino() == number && file.is_file());
+        found.map_or(Ok(None), |(path, _)| Inode::at(&path))
+    }
+
+    pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
+        // Each write to such a file would copy it. The end of the process does that once.
+        if self.write_through.contains(&inode.birth) && self.names.contains(inode.id) {
+            let imports = self.sync_name(inode)?;
+            return self.sync_each(imports, false);
+        }
+        self.sync_each(vec![inode.clone()], false)
+    }
+
+    pub(super) fn sync_all(&mut self) -> io::Result<()> {
+        self.synced_before = timestamp_barrier();
+        self.sync_each(vec![self.names.root.clone()], true)
+    }
+
+    pub(super) fn write_through(&mut self, inode: &Inode) -> io::Result<()> {
+        if self.write_through.insert(inode.birth) { self.sync(inode) } else { Ok(()) }
+    }
+
+    /// Records the end of the peer's processes. What they have not synced stays at risk, as it would in the page cache.
+    pub(super) fn process_ended(&mut self) -> io::Result<()> {
+        let written = std::mem::take(&mut self.write_through);
+        self.sync_each(self.names.inodes().filter(|inode| written.contains(&inode.birth)).cloned().collect(), false)?;
+        self.left = self.walk()?.map(|(_, metadata)| (Birth::of(&metadata), stamp(&metadata))).collect();
+        timestamp_barrier();
+        Ok(())
+    }
+
+    /// Syncs what the test has changed while no process ran.
+    pub(super) fn adopt_changes(&mut self) -> io::Result<()> {
+        if root_at(&self.names.path)?.id != self.names.root.id {
+            *self = Self::empty(&self.names.path)?;
+        }
+        if self.left.is_empty() {
+            return self.sync_all();
+        }
+        self.synced_before = timestamp_barrier();
+        let changed =
+            self.walk()?.filter(|(_, metadata)| self.left.get(&Birth::of(metadata)) != Some(&stamp(metadata)));
+        let changed = changed.filter_map(|(path, _)| Inode::at(&path).transpose()).collect::<io::Result<_>>()?;
+        self.sync_each(changed, false)
+    }
+
+    fn walk(&self) -> io::Result<impl Iterator<Item = (PathBuf, Metadata)> + use<>> {
+        Ok(live::walk(&self.names.path)?.into_iter().chain([(self.names.path.clone(), self.names.root.metadata()?)]))
+    }
+
+    fn sync_each(&mut self, mut inodes: Vec<Inode>, is_recursive: bool) -> io::Result<()> {
+        let mut done = HashSet::new();
+        while let Some(inode) = inodes.pop() {
+            if !done.insert(inode.id) {
+                continue;
+            }
+            inodes.extend(self.sync_name(&inode)?);
+            if !self.names.contains(inode.id) {
+                self.synced_elsewhere.insert(inode.birth);
+            } else if inode.kind.is_file() {
+                self.copy(&inode)?;
+            } else if is_recursive {
+                inodes.extend(self.names.children(inode.id).map(|(_, child)| child.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the inodes that have come from elsewhere, and whose content is durable already.
+    fn sync_name(&mut self, inode: &Inode) -> io::Result<Vec<Inode>> {
+        let Changes { added, removed } = self.names.sync(inode)?;
+        for inode in removed {
+            self.size -= self.contents.remove(&inode.id).map_or(0, |content| content.size());
+            if live::link_count(&inode)? > 0 {
+                self.synced_elsewhere.insert(inode.birth);
+            } else {
+                self.write_through.remove(&inode.birth);
+            }
+        }
+        let mut imports = Vec::new();
+        for inode in added {
+            let metadata = inode.metadata()?;
+            let is_old = metadata.created().or_else(|_| metadata.modified())? <= self.synced_before;
+            if self.synced_elsewhere.remove(&inode.birth) || (is_old && !self.left.contains_key(&inode.birth)) {
+                imports.push(inode);
+            }
+        }
+        Ok(imports)
+    }
+
+    fn copy(&mut self, inode: &Inode) -> io::Result<()> {
+        let content = self.contents.entry(inode.id).or_default();
+        let others = self.size - content.size();
+        *content = content.updated(inode, CAPACITY - others)?;
+        self.size = others + content.size();
+        Ok(())
+    }
+}
+
+fn root_at(path: &Path) -> io::Result<Inode> {
+    let root = Inode::at(path)?.filter(|root| root.kind.is_dir() && root.path().is_ok_and(|real| real == path));
+    root.ok_or_else(|| io::Error::other("it is no longer a directory")).map_err(about(path))
+}
+
+fn stamp(metadata: &Metadata) -> Stamp {
+    (metadata.ctime(), metadata.ctime_nsec(), metadata.len())
+}

@@ -1,0 +1,103 @@
+//! What a power loss has undone.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+/// What [`Peer::power_off`](crate::Peer::power_off) has undone. It displays as the list that a report shows.
+///
+/// ```no_run
+/// # async fn example(node: peer::Peer) -> peer::Result {
+/// let loss = node.power_off().await?;
+/// assert_eq!(loss.bytes(), 0, "{loss}");
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct PowerLoss {
+    files: Vec<FileLoss>,
+}
+
+/// What one file or directory has lost: bytes, a change of its name, or both.
+///
+/// ```no_run
+/// # async fn example(node: peer::Peer) -> peer::Result {
+/// let loss = node.power_off().await?;
+/// assert!(loss.files().iter().all(|file| file.path().starts_with("cache")), "{loss}");
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct FileLoss {
+    pub(super) path: PathBuf,
+    pub(super) bytes: u64,
+    pub(super) truncated: u64,
+    pub(super) change: NameChange,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NameChange {
+    None,
+    Removed,
+    /// Back to this path.
+    Renamed(PathBuf),
+    Restored,
+}
+
+impl PowerLoss {
+    pub(super) fn new(mut files: Vec<FileLoss>) -> Self {
+        files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
+        Self { files }
+    }
+
+    /// Returns the number of bytes that all files have lost.
+    pub fn bytes(&self) -> u64 {
+        self.files.iter().map(FileLoss::bytes).sum()
+    }
+
+    /// Returns what has changed, sorted by path. A path appears twice if one file had replaced another there.
+    pub fn files(&self) -> &[FileLoss] {
+        &self.files
+    }
+
+    pub(super) fn summary(&self) -> String {
+        match self.files.len() as u64 {
+            0 => "everything was synced".to_owned(),
+            files => format!("{} changed, {} lost", count(files, "file"), count(self.bytes(), "byte")),
+        }
+    }
+}
+
+impl FileLoss {
+    /// Returns the path before the power loss, relative to the peer's directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the number of bytes that were appended or changed since the last sync.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+impl fmt::Display for PowerLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "power loss: {}", self.summary())?;
+        self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))
+    }
+}
+
+impl fmt::Display for FileLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lost = (self.bytes > 0).then(|| format!("lost {}", count(self.bytes, "byte")));
+        let regained = (self.truncated > 0).then(|| format!("regained {}", count(self.truncated, "truncated byte")));
+        let name = match &self.change {
+            NameChange::None => None,
+            NameChange::Removed => Some("is gone (its name was not synced)".to_owned()),
+            NameChange::Renamed(to) => Some(format!("is {to:?} again (the rename was not synced)")),
+            NameChange::Restored => Some("is back (its removal was not synced)".to_owned()),
+        };
+        write!(f, "{:?} {}", self.path, Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and "))
+    }
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}

@@ -1,0 +1,214 @@
+//! The names that survive a power loss.
+//!
+//! A rename is atomic, even if only one of its two directories is synced. So an inode that gains or loses a durable name
+//! is *settled*: its durable names become its current ones. That may displace other inodes, which are settled in turn.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::live::{self, Link};
+use crate::os::disk::{Inode, InodeId};
+
+/// How often a directory is listed if names vanish before they are opened.
+const LISTINGS: usize = 4;
+
+struct Record {
+    inode: Inode,
+    /// Its directories, and its name in each.
+    names: BTreeSet<(InodeId, OsString)>,
+    children: BTreeMap<OsString, InodeId>,
+}
+
+pub(super) struct Names {
+    pub(super) path: PathBuf,
+    pub(super) root: Inode,
+    records: HashMap<InodeId, Record>,
+}
+
+/// The inodes that got their first durable name, and those that lost their last one.
+#[derive(Default)]
+pub(super) struct Changes {
+    pub(super) added: Vec<Inode>,
+    pub(super) removed: Vec<Inode>,
+}
+
+impl Names {
+    pub(super) fn new(root: Inode) -> io::Result<Self> {
+        let records = HashMap::from([(root.id, Record::new(&root))]);
+        Ok(Self { path: root.path()?, root, records })
+    }
+
+    pub(super) fn contains(&self, id: InodeId) -> bool {
+        self.records.contains_key(&id)
+    }
+
+    pub(super) fn inodes(&self) -> impl Iterator<Item = &Inode> {
+        self.records.values().map(|record| &record.inode)
+    }
+
+    pub(super) fn children(&self, directory: InodeId) -> impl Iterator<Item = (&OsString, &Inode)> {
+        let children = self.records.get(&directory).into_iter().flat_map(|record| &record.children);
+        children.filter_map(|(name, id)| Some((name, &self.records.get(id)?.inode)))
+    }
+
+    /// Everything below the root, each directory before its content.
+    pub(super) fn tree(&self) -> BTreeMap<PathBuf, Inode> {
+        let (mut tree, mut directories) = (BTreeMap::new(), vec![(self.path.clone(), self.root.id)]);
+        while let Some((path, directory)) = directories.pop() {
+            for (name, inode) in self.children(directory) {
+                directories.push((path.join(name), inode.id));
+                tree.insert(path.join(name), inode.clone());
+            }
+        }
+        tree
+    }
+
+    pub(super) fn relative(&self, path: &Path) -> PathBuf {
+        let relative = path.strip_prefix(&self.path).unwrap_or(path);
+        if relative.as_os_str().is_empty() { ".".into() } else { relative.to_owned() }
+    }
+
+    /// Makes the path of an inode durable, and the names in it if it is a directory.
+    pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<Changes> {
+        let (unsettled, settled, added) = Default::default();
+        let mut update = Update { names: self, unsettled, settled, added };
+        // The sync of a deleted file does not make the deletion durable.
+        if live::link_count(inode)? > 0 {
+            update.unsettled.push(inode.clone());
+            update.settle_all()?;
+        }
+        if inode.kind.is_dir() && update.names.contains(inode.id) {
+            update.read_directory(inode)?;
+            update.settle_all()?;
+        }
+        Ok(update.finish())
+    }
+}
+
+impl Record {
+    fn new(inode: &Inode) -> Self {
+        Self { inode: inode.clone(), names: BTreeSet::new(), children: BTreeMap::new() }
+    }
+}
+
+/// One sync in progress.
+struct Update<'a> {
+    names: &'a mut Names,
+    unsettled: Vec<Inode>,
+    settled: HashSet<InodeId>,
+    added: Vec<Inode>,
+}
+
+impl Update<'_> {
+    fn read_directory(&mut self, directory: &Inode) -> io::Result<()> {
+        for _ in 0..LISTINGS {
+            let listing = directory.list()?;
+            let durable = &self.record(directory).children;
+            let differs = |name: &&OsString| listing.get(*name) != durable.get(*name).map(|id| &id.number);
+            let changed: BTreeSet<OsString> = listing.keys().chain(durable.keys()).filter(differs).cloned().collect();
+            let mut is_complete = true;
+            for name in changed {
+                is_complete &= self.read_name(directory, &name)? || !listing.contains_key(&name);
+            }
+            if is_complete {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the current meaning of a name durable. Returns whether the name exists.
+    fn read_name(&mut self, directory: &Inode, name: &OsStr) -> io::Result<bool> {
+        let inode = directory.child(name)?;
+        // A known inode may have a former name.
+        let known = inode.clone().filter(|inode| self.names.contains(inode.id));
+        if self.assign(directory, name, inode.as_ref()) {
+            known.into_iter().for_each(|inode| self.unsettle(inode));
+        }
+        Ok(inode.is_some())
+    }
+
+    /// Returns whether that changes anything.
+    fn assign(&mut self, directory: &Inode, name: &OsStr, inode: Option<&Inode>) -> bool {
+        let children = &mut self.record(directory).children;
+        let displaced = match inode {
+            Some(inode) => children.insert(name.to_owned(), inode.id),
+            None => children.remove(name),
+        };
+        if displaced == inode.map(|inode| inode.id) {
+            return false;
+        }
+        let name = (directory.id, name.to_owned());
+        if let Some(record) = displaced.and_then(|id| self.names.records.get_mut(&id)) {
+            record.names.remove(&name);
+            let displaced = record.inode.clone();
+            self.unsettle(displaced);
+        }
+        if let Some(inode) = inode {
+            self.record(inode).names.insert(name);
+        }
+        true
+    }
+
+    fn record(&mut self, inode: &Inode) -> &mut Record {
+        self.names.records.entry(inode.id).or_insert_with(|| {
+            self.added.push(inode.clone());
+            Record::new(inode)
+        })
+    }
+
+    fn unsettle(&mut self, inode: Inode) {
+        self.settled.remove(&inode.id);
+        self.unsettled.push(inode);
+    }
+
+    fn settle_all(&mut self) -> io::Result<()> {
+        while let Some(inode) = self.unsettled.pop() {
+            if inode.id != self.names.root.id && !self.settled.contains(&inode.id) {
+                self.settle(&inode)?;
+                self.settled.insert(inode.id);
+            }
+        }
+        Ok(())
+    }
+
+    fn settle(&mut self, inode: &Inode) -> io::Result<()> {
+        let mut former = self.names.records.get(&inode.id).map(|record| record.names.clone()).unwrap_or_default();
+        let links = live::links(&self.names.path, inode)?;
+        for Link { directory, name, inode } in &links {
+            former.remove(&(directory.id, name.clone()));
+            self.assign(directory, name, Some(inode));
+            self.unsettled.push(directory.clone());
+        }
+        for (directory, name) in former {
+            let directory = self.names.records[&directory].inode.clone();
+            self.assign(&directory, &name, None);
+            // A rename that has replaced this inode leaves no moment without the name.
+            if let Some(successor) = directory.child(&name)?.filter(|successor| successor.id != inode.id) {
+                if self.names.contains(successor.id) {
+                    self.unsettle(successor.clone());
+                }
+                self.assign(&directory, &name, Some(&successor));
+            }
+        }
+        if links.is_empty() {
+            // What was moved out of a directory survives the deletion of that directory.
+            let children: Vec<OsString> = self.names.children(inode.id).map(|(name, _)| name.clone()).collect();
+            for name in children {
+                self.assign(inode, &name, None);
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> Changes {
+        let Self { names: Names { records, .. }, mut settled, mut added, .. } = self;
+        settled
+            .retain(|id| records.get(id).is_some_and(|record| record.names.is_empty() && record.children.is_empty()));
+        added.retain(|inode| !settled.contains(&inode.id));
+        let removed = settled.iter().filter_map(|id| Some(records.remove(id)?.inode)).collect();
+        Changes { added, removed }
+    }
+}

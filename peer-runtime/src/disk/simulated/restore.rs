@@ -1,0 +1,162 @@
+//! Returns the directory to its image. No process of the peer runs meanwhile.
+//!
+//! Nothing outside the directory changes: no path here leads through a symbolic link, and a file that has a hard link
+//! outside is replaced, not rewritten.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use super::content::{Content, Difference};
+use super::image::Image;
+use super::live::{self, about};
+use super::loss::{FileLoss, NameChange, PowerLoss};
+use crate::os::disk::{Inode, InodeId, is_mount_point};
+use crate::util::name::random_name;
+
+/// Anything but a directory that survives.
+struct Survivor<'a> {
+    inode: &'a Inode,
+    durable: Vec<&'a Path>,
+    current: Vec<&'a Path>,
+}
+
+struct Restoration<'a> {
+    image: &'a Image,
+    losses: Vec<FileLoss>,
+    /// The directories that were made writable, with their own permissions.
+    unlocked: BTreeMap<PathBuf, Permissions>,
+}
+
+pub(super) fn restore(image: &Image) -> io::Result<PowerLoss> {
+    let root = &image.names.path;
+    let (current, durable) = (live::walk(root)?, image.names.tree());
+    if let Some(path) = current.keys().find(|path| is_mount_point(path)) {
+        return Err(about(path)(io::Error::other("it is a mount point")));
+    }
+    let mut restoration = Restoration { image, losses: Vec::new(), unlocked: BTreeMap::new() };
+    for directory in current.iter().filter(|(_, metadata)| metadata.is_dir()).map(|(path, _)| path).chain([root]) {
+        restoration.unlock(directory)?;
+    }
+    restoration.run(&current, &durable)?;
+    for (directory, permissions) in restoration.unlocked.into_iter().rev() {
+        fs::set_permissions(directory, permissions)?;
+    }
+    Ok(PowerLoss::new(restoration.losses))
+}
+
+fn survivors<'a>(
+    current: &'a BTreeMap<PathBuf, Metadata>,
+    durable: &'a BTreeMap<PathBuf, Inode>,
+) -> BTreeMap<InodeId, Survivor<'a>> {
+    let mut survivors = BTreeMap::new();
+    for (path, inode) in durable.iter().filter(|(_, inode)| !inode.kind.is_dir()) {
+        let new = Survivor { inode, durable: Vec::new(), current: Vec::new() };
+        survivors.entry(inode.id).or_insert(new).durable.push(path);
+    }
+    for (path, metadata) in current {
+        survivors.entry(InodeId::of(metadata)).and_modify(|survivor| survivor.current.push(path));
+    }
+    survivors
+}
+
+impl Restoration<'_> {
+    fn run(&mut self, current: &BTreeMap<PathBuf, Metadata>, durable: &BTreeMap<PathBuf, Inode>) -> io::Result<()> {
+        let survivors = survivors(current, durable);
+        // Files wait here while their names are taken, or their directories are missing.
+        let stage = self.image.names.path.join(random_name(".power-off"));
+        fs::create_dir(&stage).map_err(about(&stage))?;
+        let mut staged = Vec::new();
+        for survivor in survivors.values() {
+            let place = stage.join(staged.len().to_string());
+            if self.revert(survivor, &place).map_err(about(survivor.durable[0]))? {
+                staged.push((place, survivor));
+            }
+        }
+        for (path, metadata) in current.iter().rev() {
+            let stays = metadata.is_dir() && durable.get(path).is_some_and(|inode| inode.kind.is_dir());
+            if !stays && !survivors.contains_key(&InodeId::of(metadata)) {
+                self.remove(path, metadata).map_err(about(path))?;
+            }
+        }
+        for (path, inode) in durable {
+            if inode.kind.is_dir() && !current.get(path).is_some_and(Metadata::is_dir) {
+                inode.replicate(path).and_then(|()| self.unlock(path)).map_err(about(path))?;
+                self.report(path, NameChange::Restored, (0, 0));
+            }
+        }
+        for (place, Survivor { durable, .. }) in staged {
+            durable[1..].iter().try_for_each(|path| fs::hard_link(&place, path).map_err(about(path)))?;
+            fs::rename(place, durable[0]).map_err(about(durable[0]))?;
+        }
+        fs::remove_dir(stage)
+    }
+
+    /// Reverts the content of a file. Returns whether the file has left its names, and waits at `place`.
+    fn revert(&mut self, survivor: &Survivor<'_>, place: &Path) -> io::Result<bool> {
+        let Survivor { inode, durable, current } = survivor;
+        let content = self.image.contents.get(&inode.id).cloned().unwrap_or_default();
+        let difference = (inode.kind.is_file() && !current.is_empty()).then(|| content.compare(inode)).transpose()?;
+        let difference = difference.filter(|difference| !difference.is_empty());
+        self.report_survivor(survivor, difference.as_ref());
+        let is_linked_outside = live::link_count(inode)? > current.len();
+        if current.is_empty() || (difference.is_some() && is_linked_outside) {
+            recreate(inode, &content, place)?;
+            return current.iter().try_for_each(fs::remove_file).map(|()| true);
+        }
+        if let Some(difference) = difference {
+            content.write_back(inode, &difference)?;
+        }
+        if current != durable {
+            fs::rename(current[0], place)?;
+            current[1..].iter().try_for_each(fs::remove_file)?;
+        }
+        Ok(current != durable)
+    }
+
+    fn remove(&mut self, path: &Path, metadata: &Metadata) -> io::Result<()> {
+        self.report(path, NameChange::Removed, (if metadata.is_file() { metadata.len() } else { 0 }, 0));
+        self.unlocked.remove(path);
+        if metadata.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) }
+    }
+
+    fn unlock(&mut self, directory: &Path) -> io::Result<()> {
+        let permissions = fs::metadata(directory)?.permissions();
+        if permissions.mode() & 0o700 != 0o700 {
+            fs::set_permissions(directory, Permissions::from_mode(permissions.mode() | 0o700))?;
+            self.unlocked.insert(directory.to_owned(), permissions);
+        }
+        Ok(())
+    }
+
+    fn report_survivor(&mut self, Survivor { durable, current, .. }: &Survivor<'_>, difference: Option<&Difference>) {
+        // The bytes of a file count for its first name only.
+        let mut bytes = difference.map(|difference| (difference.written, difference.truncated));
+        let mut former = durable.iter().filter(|path| !current.contains(path));
+        for path in current {
+            let change = match durable.contains(path) {
+                true if bytes.is_none() => continue,
+                true => NameChange::None,
+                false => {
+                    former.next().map_or(NameChange::Removed, |to| NameChange::Renamed(self.image.names.relative(to)))
+                }
+            };
+            self.report(path, change, bytes.take().unwrap_or_default());
+        }
+        former.for_each(|path| self.report(path, NameChange::Restored, (0, 0)));
+    }
+
+    fn report(&mut self, path: &Path, change: NameChange, (bytes, truncated): (u64, u64)) {
+        self.losses.push(FileLoss { path: self.image.names.relative(path), bytes, truncated, change });
+    }
+}
+
+fn recreate(inode: &Inode, content: &Content, path: &Path) -> io::Result<()> {
+    inode.replicate(path)?;
+    match Inode::at(path)? {
+        Some(file) if file.kind.is_file() => content.write_back(&file, &content.compare(&file)?),
+        _ => Ok(()),
+    }
+}

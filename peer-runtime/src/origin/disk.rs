@@ -1,0 +1,145 @@
+//! Power loss, and the other faults of a peer's disk.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::handle::Restarting;
+use super::peer::Peer;
+use crate::diag::error::{Error, ErrorKind};
+use crate::disk::{Device, PowerLoss, SyncFault};
+use crate::util::io_thread;
+use crate::util::name::Reservation;
+use crate::util::timeouts::{self, Deadline};
+
+const POWER_OFF: &str = "power_off";
+/// How long [`Disk::held`] waits for a sync.
+const HELD: Duration = Duration::from_secs(30);
+
+/// The disk of a peer with the option [`disk`](crate::StartOptions::disk). It can hold, delay or fail syncs, and be
+/// full. Needs the feature `faults`. OTP has no such type.
+///
+/// A sync is a call such as `fsync` for a file or directory in the peer's directory. Writes to a file that was opened
+/// with `O_SYNC` or `O_DSYNC` escape these faults. A new sync fault replaces the previous one.
+///
+/// Every method fails with `is_bad_option` if the peer lacks the option.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// # #[remote] fn put(value: u64) {}
+/// #[peer_test(nodes = 1, disks)]
+/// async fn loses_power_during_a_sync(nodes: Nodes) -> peer::Result {
+///     let disk = nodes[0].disk();
+///     disk.hold_syncs().await?;
+///     let write = tokio::spawn(nodes[0].call(put, (1,)));
+///     disk.held().await?;
+///     nodes[0].power_off().await?;
+///     assert!(write.await?.is_err(), "acknowledged before the sync");
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+#[derive(Clone, Debug)]
+pub struct Disk(pub(super) Peer);
+
+impl Disk {
+    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop). The hold also ends with the process, and
+    /// then the held syncs have no effect.
+    pub async fn hold_syncs(&self) -> Result<(), Error> {
+        self.inject("hold_syncs", SyncFault::Hold).await
+    }
+
+    /// Waits until a sync is held. Returns the path of its file, relative to the peer's directory.
+    ///
+    /// # Errors
+    /// `is_timeout` after 30 s. It fails at once if syncs are not held, and when the hold ends.
+    pub async fn held(&self) -> Result<PathBuf, Error> {
+        let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
+        let error = |kind, what| self.0.shared().error(kind, "held", what);
+        held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
+            .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
+    }
+
+    /// Makes every sync wait for `delay` before it takes effect. Lasts until [`heal`](Self::heal), also over a restart.
+    pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
+        self.inject("delay_syncs", SyncFault::Delay(delay)).await
+    }
+
+    /// Makes every sync fail with `EIO`, and save nothing. Lasts until [`heal`](Self::heal), also over a restart.
+    pub async fn fail_syncs(&self) -> Result<(), Error> {
+        self.inject("fail_syncs", SyncFault::Fail).await
+    }
+
+    /// Makes every write fail with `ENOSPC` that extends a file or fills a hole. Overwrites succeed, and deleting files
+    /// frees no space. Lasts until [`heal`](Self::heal), also over a restart.
+    ///
+    /// # Errors
+    /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
+    pub async fn fill(&self) -> Result<(), Error> {
+        if !self.0.handle.launch_spec.options.fillable {
+            return Err(Error::new(ErrorKind::BadOption, "fill", "the node has no disk that can be filled")
+                .on(self.0.node())
+                .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
+        }
+        self.device("fill")?.fill().await.map_err(self.failed("fill"))
+    }
+
+    /// Ends all faults of the disk. Held and delayed syncs complete.
+    pub async fn heal(&self) -> Result<(), Error> {
+        self.device("heal")?.heal().await.map_err(self.failed("heal"))
+    }
+
+    /// Makes the whole directory durable as it is now, whatever faults the disk has. Call it after the test or another
+    /// peer has written there while this peer runs.
+    pub async fn sync(&self) -> Result<(), Error> {
+        self.device("sync")?.sync().await.map_err(self.failed("sync"))
+    }
+
+    pub(super) async fn power_off(self) -> Result<PowerLoss, Error> {
+        // On the I/O thread, so that it continues if this future is dropped.
+        let loss = io_thread::run(async move { self.kill_and_restore().await }).await;
+        loss.ok_or_else(|| Error::new(ErrorKind::Io, POWER_OFF, "the I/O thread has finished"))?
+    }
+
+    async fn kill_and_restore(&self) -> Result<PowerLoss, Error> {
+        let (device, handle) = (self.device(POWER_OFF)?, &self.0.handle);
+        let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
+        let _exclusive = Restarting::new(handle)
+            .ok_or_else(|| refusal(ErrorKind::NoProcess(None), "a restart or power loss of the node is in progress"))?;
+        // The end of the scope waits for this before it removes the directory.
+        let _starting = handle.launch_spec.owner.starting();
+        handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
+        let shared = self.0.shared();
+        device.cut_power();
+        // A crash that came first stays a crash.
+        if !shared.process.has_ended() {
+            shared.note("killed by `power_off`");
+            shared.faults.kill();
+        }
+        shared.wait_gone().await;
+        if !shared.process.has_ended() {
+            return Err(refusal(ErrorKind::Timeout, "its process has survived SIGKILL"));
+        }
+        let _name = Reservation::take(self.0.name())
+            .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken its name and directory"))?;
+        let loss = device.lose_power().await.map_err(self.failed(POWER_OFF))?;
+        shared.note(&loss.to_string());
+        Ok(loss)
+    }
+
+    async fn inject(&self, operation: &str, fault: SyncFault) -> Result<(), Error> {
+        self.device(operation)?.inject(fault).await.map_err(self.failed(operation))
+    }
+
+    fn device(&self, operation: &str) -> Result<&Device, Error> {
+        self.0.handle.launch_spec.disk.as_ref().ok_or_else(|| {
+            Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
+                .on(self.0.node())
+                .hint("add `disks` to `#[peer_test]`, or `disk: true` to `ct_peer!`")
+        })
+    }
+
+    fn failed(&self, operation: &str) -> impl FnOnce(io::Error) -> Error {
+        move |error| Error::new(ErrorKind::Io, operation, error.to_string()).on(self.0.node())
+    }
+}

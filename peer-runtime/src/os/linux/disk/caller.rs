@@ -1,0 +1,135 @@
+//! The descriptors, memory and paths of a thread whose system call is suspended.
+//!
+//! An invalid argument gives `None`. The kernel then runs the call, and reports the error to the caller.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::OFlags;
+
+use super::inode::Inode;
+
+/// The thread's directory in `/proc`.
+pub(super) struct Caller(PathBuf);
+
+pub(super) struct OpenFile {
+    pub(super) inode: Inode,
+    pub(super) flags: OFlags,
+    pub(super) position: u64,
+}
+
+/// What determines the owner and mode of a new file.
+pub(super) struct Creator {
+    pub(super) user: u32,
+    pub(super) group: u32,
+    pub(super) umask: u32,
+}
+
+impl Caller {
+    pub(super) fn new(tid: u32) -> Self {
+        Self(format!("/proc/{tid}").into())
+    }
+
+    /// Runs `inspect`, if necessary as the caller's user: in a container, root lacks the right to inspect other users.
+    pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        match inspect() {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                let owner = fs::metadata(&self.0)?;
+                let before = set_file_user((owner.uid(), owner.gid()));
+                let inspected = inspect();
+                set_file_user(before);
+                inspected
+            }
+            inspected => inspected,
+        }
+    }
+
+    /// The regular file or directory that `fd` is open on.
+    pub(super) fn file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
+        let fd = fd as i32;
+        let inode = Inode::resolve(&self.0.join(format!("fd/{fd}")), OFlags::empty())?;
+        let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else { return Ok(None) };
+        let info = match fs::read_to_string(self.0.join(format!("fdinfo/{fd}"))) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            info => info?,
+        };
+        let (flags, position) =
+            (OFlags::from_bits_retain(field(&info, "flags:", 8)? as u32), field(&info, "pos:", 10)?);
+        Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile { inode, flags, position }))
+    }
+
+    /// Reads as much of `length` bytes as is mapped.
+    fn memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        let read = File::open(self.0.join("mem"))?.read_at(&mut bytes, address).unwrap_or(0);
+        bytes.truncate(read);
+        Ok(bytes)
+    }
+
+    /// Reads as many of `count` words as are mapped.
+    pub(super) fn words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
+        let count = u16::try_from(count).unwrap_or(u16::MAX);
+        let bytes = self.memory(address, usize::from(count) * size_of::<u64>())?;
+        Ok(bytes.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect())
+    }
+
+    /// Translates the arguments of an `openat` to a handle of the directory where the path starts, and the rest.
+    pub(super) fn path(&self, directory: u64, address: u64) -> io::Result<Option<(Inode, PathBuf)>> {
+        let bytes = self.memory(address, libc::PATH_MAX as usize)?;
+        let Some(end) = bytes.iter().position(|byte| *byte == 0) else { return Ok(None) };
+        let path = Path::new(OsStr::from_bytes(&bytes[..end]));
+        let starts = [("/proc/self", "."), ("/proc/thread-self", "."), ("/dev/fd", "fd"), ("/", "root")];
+        let absolute = starts.iter().find_map(|(prefix, start)| Some((*start, path.strip_prefix(prefix).ok()?)));
+        let (start, rest) = match (absolute, directory as i32) {
+            (Some((start, rest)), _) => (start.to_owned(), rest),
+            (None, libc::AT_FDCWD) => ("cwd".to_owned(), path),
+            (None, fd) => (format!("fd/{fd}"), path),
+        };
+        Ok(Inode::resolve(&self.0.join(start), OFlags::empty())?.map(|start| (start, rest.to_owned())))
+    }
+
+    /// The inode numbers of the shared mappings that overlap `range`.
+    pub(super) fn mapped(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
+        let maps = fs::read(self.0.join("maps"))?;
+        let overlapping = |line: &str| {
+            let mut fields = line.split(' ');
+            let (start, end) = fields.next()?.split_once('-')?;
+            let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
+            let is_shared = fields.next()?.ends_with('s');
+            fields.nth(2)?.parse().ok().filter(|_| is_shared && start < range.end && range.start < end)
+        };
+        Ok(String::from_utf8_lossy(&maps).lines().filter_map(overlapping).collect())
+    }
+
+    pub(super) fn creator(&self) -> io::Result<Creator> {
+        let status = fs::read(self.0.join("status"))?;
+        let number = |name, radix| field(&String::from_utf8_lossy(&status), name, radix).map(|number| number as u32);
+        Ok(Creator { user: number("Uid:", 10)?, group: number("Gid:", 10)?, umask: number("Umask:", 8)? })
+    }
+}
+
+/// The last number on the line that starts with `name`.
+fn field(text: &str, name: &str, radix: u32) -> io::Result<u64> {
+    let digits = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().last());
+    u64::from_str_radix(digits.unwrap_or_default(), radix)
+        .map_err(|_| io::Error::other(format!("/proc lacks `{name}`")))
+}
+
+/// Sets the user and group with which this thread accesses files, if it may. Returns the previous ones.
+fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
+    use rustix::process::{dumpable_behavior, set_dumpable_behavior};
+    /// The change makes the whole process undumpable. The lock keeps another thread from saving that state.
+    static CHANGING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
+    let _changing = CHANGING.lock();
+    let dumpable = dumpable_behavior();
+    // SAFETY: both take any number, and change only this thread.
+    let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
+    // Fails for a state that only the kernel can set, and the change has kept that one.
+    let _ = dumpable.and_then(set_dumpable_behavior);
+    before
+}

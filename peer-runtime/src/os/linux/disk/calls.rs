@@ -1,0 +1,208 @@
+//! The system calls that make data durable or take space, and what each does to a disk.
+
+use std::ffi::c_long;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+
+use rustix::fs::{OFlags, SeekFrom};
+use rustix::io::Errno;
+
+use super::caller::{Caller, OpenFile};
+use super::creation::Creation;
+use super::inode::Inode;
+use crate::os::linux::seccomp::{Answer, Filter, Notification, Rule};
+
+/// `O_SYNC` includes this bit.
+const SYNC_OPEN: u32 = libc::O_DSYNC as u32;
+const SYNC_WRITE: u32 = (libc::RWF_DSYNC | libc::RWF_SYNC) as u32;
+
+const SYNCS: &[Rule] = &[
+    Rule::always(libc::SYS_fsync),
+    Rule::always(libc::SYS_fdatasync),
+    Rule::always(libc::SYS_sync),
+    Rule::always(libc::SYS_syncfs),
+    Rule::any_bit(libc::SYS_msync, 2, libc::MS_SYNC as u32),
+    #[cfg(target_arch = "x86_64")]
+    Rule::any_bit(libc::SYS_open, 1, SYNC_OPEN),
+    Rule::any_bit(libc::SYS_openat, 2, SYNC_OPEN),
+    Rule::always(libc::SYS_openat2),
+    Rule::any_bit(libc::SYS_pwritev2, 5, SYNC_WRITE),
+    Rule::always(libc::SYS_io_submit),
+    Rule::always(libc::SYS_io_uring_setup),
+];
+
+/// Older versions of the libc crate lack this number for aarch64.
+const SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
+
+const WRITES: [c_long; 9] = [
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_pwrite64,
+    libc::SYS_pwritev,
+    libc::SYS_pwritev2,
+    libc::SYS_fallocate,
+    libc::SYS_copy_file_range,
+    libc::SYS_splice,
+    SENDFILE,
+];
+
+// The operations of `io_submit`.
+const AIO_WRITE: u16 = 1;
+const AIO_FSYNC: u16 = 2;
+const AIO_FDATASYNC: u16 = 3;
+const AIO_WRITE_VECTOR: u16 = 8;
+
+pub(crate) enum Effect {
+    Sync(Inode),
+    /// Syncs the file with this inode number.
+    SyncMapped(u64),
+    SyncAll,
+    /// Writes to this file may be durable without another call.
+    WriteThrough(Inode),
+    /// The same for a file that does not exist yet.
+    CreateWriteThrough(Creation),
+    /// Needs more space for this file.
+    Allocate(Inode),
+    /// Sets up io_uring, whose operations no filter sees.
+    SetUpRing,
+}
+
+pub(crate) fn filter(with_writes: bool) -> Filter {
+    let writes = WRITES.map(Rule::always);
+    Filter::new(&[SYNCS, if with_writes { &writes } else { &[] }].concat())
+}
+
+/// Whether the call matters only to a full disk.
+pub(crate) fn is_plain_write(Notification { call, args, .. }: &Notification) -> bool {
+    let syncs = *call == Some(libc::SYS_pwritev2) && args[5] as u32 & SYNC_WRITE != 0;
+    !syncs && call.is_some_and(|call| WRITES.contains(&call))
+}
+
+/// The answer to a call that the simulated disk has served. A mere sync need not wait for the real disk, too.
+pub(crate) fn answer_without_kernel(notification: &Notification) -> Answer {
+    match notification.call {
+        Some(libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_sync | libc::SYS_syncfs) => Answer::Value(0),
+        _ => Answer::Continue,
+    }
+}
+
+pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
+    let call = notification.call.ok_or_else(|| io::Error::other("it runs a program of another architecture"))?;
+    let caller = Caller::new(notification.tid);
+    caller.with_access(|| decode(&caller, call, notification.args)).map_err(|error| match error.kind() {
+        io::ErrorKind::PermissionDenied => io::Error::other(
+            "the kernel hides its open files or its memory; it may have cleared `PR_SET_DUMPABLE`, or \
+             `kernel.yama.ptrace_scope` is above 1",
+        ),
+        _ => error,
+    })
+}
+
+fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effect>> {
+    match (call, args) {
+        (libc::SYS_fsync | libc::SYS_fdatasync, [fd, ..]) => sync(caller, fd),
+        (libc::SYS_sync, _) => Ok(vec![Effect::SyncAll]),
+        (libc::SYS_syncfs, [fd, ..]) => Ok(Vec::from_iter(caller.file(fd)?.map(|_| Effect::SyncAll))),
+        (libc::SYS_msync, [start, length, ..]) => {
+            Ok(caller.mapped(start..start.saturating_add(length))?.into_iter().map(Effect::SyncMapped).collect())
+        }
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_open, [path, flags, mode, ..]) => open(caller, libc::AT_FDCWD as u64, path, flags, mode),
+        (libc::SYS_openat, [directory, path, flags, mode, ..]) => open(caller, directory, path, flags, mode),
+        (libc::SYS_openat2, [directory, path, how, ..]) => match caller.words(how, 2)?[..] {
+            [flags, mode] => open(caller, directory, path, flags, mode),
+            _ => Ok(Vec::new()),
+        },
+        (libc::SYS_io_submit, [_, count, list, ..]) => submit(caller, list, count),
+        (libc::SYS_io_uring_setup, _) => Ok(vec![Effect::SetUpRing]),
+        _ => decode_write(caller, call, args),
+    }
+}
+
+fn decode_write(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effect>> {
+    const FREES: u64 = (libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_COLLAPSE_RANGE) as u64;
+    let (fd, offset, length, flags) = match (call, args) {
+        (libc::SYS_write, [fd, _, length, ..]) | (SENDFILE, [fd, _, _, length, ..]) => (fd, None, length, 0),
+        (libc::SYS_pwrite64, [fd, _, length, offset, ..]) => (fd, Some(offset), length, 0),
+        (libc::SYS_writev, [fd, vector, count, ..]) => (fd, None, total(caller, vector, count)?, 0),
+        (libc::SYS_pwritev, [fd, vector, count, offset, ..]) => (fd, Some(offset), total(caller, vector, count)?, 0),
+        (libc::SYS_pwritev2, [fd, vector, count, offset, _, flags]) => {
+            (fd, (offset != u64::MAX).then_some(offset), total(caller, vector, count)?, flags as u32)
+        }
+        (libc::SYS_fallocate, [fd, mode, offset, length, ..]) if mode & FREES == 0 => (fd, Some(offset), length, 0),
+        (libc::SYS_copy_file_range | libc::SYS_splice, [_, _, fd, offset, length, _]) => {
+            (fd, caller.words(offset, 1)?.pop(), length, 0)
+        }
+        _ => return Ok(Vec::new()),
+    };
+    write(caller, fd, offset, length, flags)
+}
+
+fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
+    Ok(Vec::from_iter(caller.file(fd)?.map(|file| Effect::Sync(file.inode))))
+}
+
+fn open(caller: &Caller, directory: u64, path: u64, flags: u64, mode: u64) -> io::Result<Vec<Effect>> {
+    let flags = OFlags::from_bits_retain(flags as u32);
+    if flags.bits() & SYNC_OPEN == 0 || !flags.intersects(OFlags::WRONLY | OFlags::RDWR) {
+        return Ok(Vec::new());
+    }
+    let Some((start, rest)) = caller.path(directory, path)? else { return Ok(Vec::new()) };
+    let path = start.link().join(rest);
+    let existing = match Inode::resolve(&path, OFlags::empty()) {
+        // The kernel refuses the caller, too.
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::ACCESS) => return Ok(Vec::new()),
+        existing => existing?,
+    };
+    let effect = if flags.contains(OFlags::TMPFILE) || (existing.is_none() && flags.contains(OFlags::CREATE)) {
+        Creation::plan(path, flags, mode as u32, caller.creator()?)?.map(Effect::CreateWriteThrough)
+    } else {
+        existing.filter(|inode| inode.kind.is_file()).map(Effect::WriteThrough)
+    };
+    Ok(Vec::from_iter(effect))
+}
+
+fn submit(caller: &Caller, list: u64, count: u64) -> io::Result<Vec<Effect>> {
+    let mut effects = Vec::new();
+    for request in caller.words(list, count)? {
+        // The start of a little-endian `struct iocb`.
+        let [_, key_and_flags, operation_and_fd, buffer, length, offset] = caller.words(request, 6)?[..] else { break };
+        let (fd, flags) = (operation_and_fd >> 32, (key_and_flags >> 32) as u32);
+        effects.extend(match operation_and_fd as u16 {
+            AIO_FSYNC | AIO_FDATASYNC => sync(caller, fd)?,
+            AIO_WRITE => write(caller, fd, Some(offset), length, flags)?,
+            AIO_WRITE_VECTOR => write(caller, fd, Some(offset), total(caller, buffer, length)?, flags)?,
+            _ => continue,
+        });
+    }
+    Ok(effects)
+}
+
+/// The number of bytes in a list of `struct iovec`.
+fn total(caller: &Caller, vector: u64, count: u64) -> io::Result<u64> {
+    Ok(caller.words(vector, count.saturating_mul(2))?.into_iter().skip(1).step_by(2).fold(0, u64::saturating_add))
+}
+
+fn write(caller: &Caller, fd: u64, offset: Option<u64>, length: u64, flags: u32) -> io::Result<Vec<Effect>> {
+    let mut effects = Vec::new();
+    let Some(file) = caller.file(fd)?.filter(|file| file.inode.kind.is_file() && length > 0) else {
+        return Ok(effects);
+    };
+    if flags & libc::RWF_APPEND as u32 != 0 || allocates(&file, offset.unwrap_or(file.position), length)? {
+        effects.push(Effect::Allocate(file.inode.clone()));
+    }
+    if flags & SYNC_WRITE != 0 {
+        effects.extend([Effect::WriteThrough(file.inode.clone()), Effect::Sync(file.inode)]);
+    }
+    Ok(effects)
+}
+
+/// Whether a write extends the file, or fills a hole.
+fn allocates(file: &OpenFile, offset: u64, length: u64) -> io::Result<bool> {
+    let (metadata, end) = (file.inode.metadata()?, offset.saturating_add(length));
+    // Preallocated space looks like a hole, too.
+    let is_sparse = metadata.blocks() * 512 < metadata.len();
+    let next_hole = || rustix::fs::seek(std::fs::File::open(file.inode.link()).ok()?, SeekFrom::Hole(offset)).ok();
+    let extends = file.flags.contains(OFlags::APPEND) || end > metadata.len();
+    Ok(extends || (is_sparse && next_hole().is_some_and(|hole| hole < end)))
+}

@@ -1,0 +1,43 @@
+//! Holes, mount points and timestamps.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use rustix::fs::{AtFlags, CWD, SeekFrom, StatxAttributes, StatxFlags};
+use rustix::io::Errno;
+
+/// How often the clock of file timestamps is read. It ticks every 1 to 10 ms.
+const TICK_POLL: Duration = Duration::from_millis(1);
+
+/// The first offset from `offset` on that is not in a hole.
+pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<u64>> {
+    match rustix::fs::seek(file, SeekFrom::Data(offset)) {
+        Err(Errno::NXIO) => Ok(None),
+        found => Ok(Some(found?)),
+    }
+}
+
+pub(crate) fn is_mount_point(path: &Path) -> bool {
+    rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
+        .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
+
+/// Returns a time that separates the timestamps of files: earlier changes have at most this one, later changes a
+/// greater one. Blocks until the next tick of their clock, which no event reports.
+pub(crate) fn timestamp_barrier() -> SystemTime {
+    let barrier = SystemTime::now();
+    // The second condition ends the wait if the clock is set back.
+    while coarse_now() <= barrier && barrier <= SystemTime::now() {
+        std::thread::park_timeout(TICK_POLL);
+    }
+    barrier
+}
+
+fn coarse_now() -> SystemTime {
+    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: `now` is valid for a write, and Linux has this clock.
+    unsafe { libc::clock_gettime(libc::CLOCK_REALTIME_COARSE, &raw mut now) };
+    SystemTime::UNIX_EPOCH + Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
+}

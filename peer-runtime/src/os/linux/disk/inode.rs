@@ -1,0 +1,178 @@
+//! A handle to a file or directory that follows it through renames, and keeps its inode number from being reused.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, FileType, Metadata, Permissions};
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustix::fs::{Advice, CWD, Mode, OFlags, RawDir, XattrFlags};
+use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Handles leave the descriptors below this one to the test, which may use `select`.
+const LOWEST: RawFd = 1024;
+/// One read of a directory is atomic. This buffer takes some 100,000 names.
+const LISTING: usize = 4 << 20;
+/// The kernel's limit for the value of an extended attribute, and for the list of their names.
+const ATTRIBUTE: usize = 64 << 10;
+
+/// Identifies an inode for as long as it exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct InodeId {
+    device: u64,
+    pub(crate) number: u64,
+}
+
+impl InodeId {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
+        Self { device: metadata.dev(), number: metadata.ino() }
+    }
+}
+
+/// Identifies an inode without a handle. A successor that is created in the same clock tick may be equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Birth(InodeId, Option<SystemTime>);
+
+impl Birth {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
+        Self(InodeId::of(metadata), metadata.created().ok())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Inode {
+    pub(super) handle: Arc<File>,
+    pub(crate) id: InodeId,
+    pub(crate) birth: Birth,
+    pub(crate) kind: FileType,
+}
+
+impl Inode {
+    /// Returns `None` if nothing is at `path`. Does not follow a final symbolic link.
+    pub(crate) fn at(path: &Path) -> io::Result<Option<Self>> {
+        Self::resolve(path, OFlags::NOFOLLOW)
+    }
+
+    pub(super) fn resolve(path: &Path, flags: OFlags) -> io::Result<Option<Self>> {
+        let handle = match rustix::fs::open(path, flags | OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NAMETOOLONG) => return Ok(None),
+            opened => File::from(move_up(opened?)?),
+        };
+        let metadata = handle.metadata()?;
+        let (id, birth, kind) = (InodeId::of(&metadata), Birth::of(&metadata), metadata.file_type());
+        Ok(Some(Self { handle: Arc::new(handle), id, birth, kind }))
+    }
+
+    pub(crate) fn child(&self, name: &OsStr) -> io::Result<Option<Self>> {
+        Self::at(&self.link().join(name))
+    }
+
+    pub(crate) fn metadata(&self) -> io::Result<Metadata> {
+        self.handle.metadata()
+    }
+
+    /// The current form of the path by which it was opened. That name may be deleted.
+    pub(crate) fn path(&self) -> io::Result<PathBuf> {
+        fs::read_link(self.link())
+    }
+
+    pub(super) fn link(&self) -> PathBuf {
+        link_of(&*self.handle)
+    }
+
+    pub(crate) fn open_to_read(&self) -> io::Result<File> {
+        let file = self.open(OFlags::RDONLY)?;
+        // Read-ahead would make preallocated space look like data. Without the advice, copies only take longer.
+        let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
+        Ok(file)
+    }
+
+    pub(crate) fn open_to_write(&self) -> io::Result<File> {
+        self.open(OFlags::WRONLY)
+    }
+
+    /// Opens it even if its mode forbids that to its owner.
+    fn open(&self, access: OFlags) -> io::Result<File> {
+        let open = || rustix::fs::open(self.link(), access | OFlags::CLOEXEC, Mode::empty());
+        let mut opened = open();
+        if matches!(opened, Err(Errno::ACCESS)) {
+            let permissions = self.metadata()?.permissions();
+            fs::set_permissions(self.link(), Permissions::from_mode(permissions.mode() | 0o600))?;
+            opened = open();
+            fs::set_permissions(self.link(), permissions)?;
+        }
+        Ok(opened?.into())
+    }
+
+    /// The names in a directory, with their inode numbers.
+    pub(crate) fn list(&self) -> io::Result<BTreeMap<OsString, u64>> {
+        let mut buffer = Vec::with_capacity(LISTING);
+        let mut entries = RawDir::new(self.open(OFlags::RDONLY)?, buffer.spare_capacity_mut());
+        let mut listing = BTreeMap::new();
+        while let Some(entry) = entries.next() {
+            let entry = match entry {
+                Err(Errno::NOENT) => break, // The directory is deleted.
+                entry => entry?,
+            };
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if name != "." && name != ".." {
+                listing.insert(name.to_owned(), entry.ino());
+            }
+        }
+        Ok(listing)
+    }
+
+    /// Creates an empty inode with the same type, owner, mode and extended attributes. This one may be deleted.
+    pub(crate) fn replicate(&self, path: &Path) -> io::Result<()> {
+        let metadata = self.metadata()?;
+        if self.kind.is_symlink() {
+            rustix::fs::symlink(rustix::fs::readlinkat(&self.handle, "", Vec::new())?, path)?;
+        } else if self.kind.is_dir() {
+            fs::create_dir(path)?;
+        } else {
+            let kind = rustix::fs::FileType::from_raw_mode(metadata.mode());
+            rustix::fs::mknodat(CWD, path, kind, Mode::RWXU, metadata.rdev())?;
+        }
+        std::os::unix::fs::lchown(path, Some(metadata.uid()), Some(metadata.gid()))?;
+        if self.kind.is_symlink() {
+            return Ok(());
+        }
+        self.copy_attributes(path)?;
+        fs::set_permissions(path, metadata.permissions())
+    }
+
+    fn copy_attributes(&self, path: &Path) -> io::Result<()> {
+        let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
+        // Fails if the file system has none.
+        let length = rustix::fs::listxattr(self.link(), &mut names[..]).unwrap_or(0);
+        for name in names[..length].split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
+            let length = rustix::fs::getxattr(self.link(), name, &mut value[..])?;
+            rustix::fs::lsetxattr(path, name, &value[..length], XattrFlags::empty())?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn link_of(fd: &impl AsRawFd) -> PathBuf {
+    format!("/proc/self/fd/{}", fd.as_raw_fd()).into()
+}
+
+/// Moves a descriptor to a high number. Raises the soft limit of open files if that is in the way.
+fn move_up(fd: OwnedFd) -> io::Result<OwnedFd> {
+    if let Ok(moved) = rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
+        return Ok(moved);
+    }
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    match rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
+        Err(Errno::INVAL) => Ok(fd), // The hard limit allows no high number.
+        Err(Errno::MFILE) => Err(io::Error::other("each file of a disk takes a descriptor: raise `ulimit -Hn`")),
+        moved => Ok(moved?),
+    }
+}

@@ -1,0 +1,74 @@
+//! Only a process itself can install its filter. It sends the listener to a socket of its origin.
+
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::AsFd;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
+
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
+    recvmsg, sendmsg, sockopt,
+};
+
+use crate::os::linux::disk;
+use crate::os::linux::seccomp::{Filter, Listener};
+use crate::os::unix::Intercept;
+
+/// The keeper's side.
+pub(crate) struct Interception {
+    filter: Filter,
+    origin: UnixStream,
+}
+
+impl Interception {
+    pub(crate) fn prepare(Intercept { inbox, with_writes }: &Intercept) -> io::Result<Self> {
+        let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(inbox)?)?;
+        Ok(Self { filter: disk::filter(*with_writes), origin })
+    }
+
+    /// Runs in the new process, before it executes its program. Does not allocate.
+    pub(crate) fn begin(&self) -> io::Result<()> {
+        let listener = self.filter.install()?;
+        let descriptors = [listener.as_fd()];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        control.push(SendAncillaryMessage::ScmRights(&descriptors));
+        sendmsg(&self.origin, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+        Ok(())
+    }
+}
+
+/// The origin's side.
+pub(crate) struct ListenerInbox {
+    socket: UnixListener,
+    pub(crate) name: Vec<u8>,
+}
+
+impl ListenerInbox {
+    pub(crate) fn open() -> io::Result<Self> {
+        let name = format!("peer-disk-{:x}", UnwrapErr(SysRng).random::<u128>()).into_bytes();
+        let socket = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
+        socket.set_nonblocking(true)?;
+        Ok(Self { socket, name })
+    }
+
+    /// Takes the listener after the spawn. If a lost keeper made a first attempt, the last one counts.
+    pub(crate) fn take(self) -> io::Result<Listener> {
+        let listener = self.socket.incoming().map_while(Result::ok).filter_map(receive).last();
+        listener.ok_or_else(|| io::Error::other("its seccomp listener did not arrive; raise `ulimit -n`"))
+    }
+}
+
+fn receive(stream: UnixStream) -> Option<Listener> {
+    sockopt::socket_peercred(&stream).ok().filter(|sender| sender.uid == rustix::process::geteuid())?;
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    let flags = RecvFlags::CMSG_CLOEXEC | RecvFlags::DONTWAIT;
+    recvmsg(&stream, &mut [IoSliceMut::new(&mut [0])], &mut control, flags).ok()?;
+    let RecvAncillaryMessage::ScmRights(mut descriptors) = control.drain().next()? else { return None };
+    descriptors.next().map(Listener::from)
+}
