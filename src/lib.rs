@@ -22,24 +22,7 @@
 //! # fn main() {}
 //! ```
 //!
-//! # Terms
-//! - *origin*: a process that starts peers: a test executable, or any program that uses this crate. A node can be an
-//!   origin, too.
-//! - *peer*: a process that an origin started: a node, or [another program](#other-programs).
-//! - *node*: a process that runs the node runtime. Its full name is `name@host`.
-//! - *control process*: the task in the origin that manages one peer. [`Peer`] is a handle to it. Dropping the handle
-//!   does not stop the peer.
-//! - *control connection*: the connection between a node and its origin: standard I/O or TCP ([`Connection`]). The node
-//!   ends when it closes.
-//! - *boot*: the phase from the spawn of a process until it reports that it has started.
-//! - *scope*: what a test or a program owns: its linked peers, mailboxes, console, directory and ports ([`Scope`]).
-//! - *linked*: a linked peer ends with its scope. With [`PeerDown::Crash`], a crash of the peer
-//!   also ends the test or the program.
-//! - *mailbox*: a named receiver of typed messages ([`Mailbox`]). A call or a message can carry its [`Address`].
-//! - *barrier*: a named point at which the nodes of a scope and their origin wait for each other ([`Barrier`]).
-//! - *console*: the output of a peer and its children, which the origin reads.
-//! - *keeper*: the parent process of all peers. When the origin is gone, the keeper ends every process
-//!   below itself.
+#![doc = include_str!("../docs/src/glossary.md")]
 //!
 //! # Calls
 //! A node is the executable of its origin, started again. It needs no setup, since it serves calls before any `main`
@@ -200,52 +183,13 @@ macro_rules! ct_peer_name {
 /// Defines the `main` of a test target with `harness = false`. It runs all `#[peer_test]`s and [groups](peer_group) of
 /// the target in parallel.
 ///
-/// # Flags
-/// It takes the arguments of libtest: filters, `--list`, `--exact`, `--skip`, `--ignored`, `--nocapture`, `--color`.
-/// `--help` lists all flags. It also takes:
-///
-/// | flag | meaning |
-/// |---|---|
-/// | `--jobs N`, or `PEER_JOBS=N` | run at most N nodes at once, of all runs of this user together; N is at most 256 |
-/// | `--test-threads N`, or `RUST_TEST_THREADS=N` | run at most N nodes of this run at once |
-/// | `--shuffle[=SEED]` | run the tests in random order |
-/// | `--report-time` | show how long each test took |
-/// | `--format json` | write JSON lines |
-/// | `--junit PATH` | write a JUnit report; needs the feature `junit` |
-///
-/// A flag has precedence over its variable. An unknown flag or an invalid value (`PEER_JOBS=many`,
-/// `PEER_TIMETRAP_FACTOR=0`) ends the run before any test starts. The error says what is valid.
+/// It takes the arguments of libtest, and more: `--help` lists them. The book describes the flags
+/// (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and slots (`docs/src/groups.md`).
 ///
 /// # Time limits
 /// `peer::main!(timetrap = "30s")` sets the time limit of each test and hook of the target that has none of its own and
 /// none from a group. Hooks of the suite have this limit, too. Write `"500ms"`, `"30s"`, `"2m"`, `"1h"`, or `"off"`.
 /// The order is: test, innermost group, suite, 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
-///
-/// # Verdicts
-/// The exit status is 0 if no test failed, and 101 otherwise. It is 2 for invalid arguments and variables, and 130
-/// after a second interrupt.
-///
-/// | verdict | line | fails the run |
-/// |---|---|---|
-/// | passed | `ok` | no |
-/// | flaky: passed on a retry | `ok (flaky: passed on attempt 2)` | no |
-/// | failed | `FAILED` | yes |
-/// | timed out: the test, or a hook after it | `FAILED (timed out after 30s)` | yes |
-/// | infrastructure: a node could not boot, which may not be the fault of the test | `FAILED (infrastructure)` | yes |
-/// | crashed: the test passed, and did not notice that a linked peer crashed | `FAILED (crashed)` | yes |
-/// | leaked: the test passed, has `leaks = "fail"`, and left processes behind | `FAILED (leaked)` | yes |
-/// | interrupted: the run ended before the test | `FAILED (interrupted)` | yes |
-/// | ignored, [skipped](skip), or not run after another failure | `ignored, why` | no; the other failure does |
-///
-/// The verdict is *infrastructure* in these cases:
-/// - A node of `nodes = N` could not boot.
-/// - The test or an init returned the [`Error`] of a boot that failed because processes, descriptors or memory ran out,
-///   because the keeper was gone or did not answer, or because the boot took longer than `wait_boot`. An error that
-///   wraps this one does not count.
-/// - The test could not get a thread.
-///
-/// Everything else is a failure: a missing program, a program that ended by itself, an invalid option, a name in use, a
-/// failed assertion. Only `retries` runs a test again.
 ///
 /// # Panics and output
 /// The report of a failed test contains the panics of its threads: message, place, and with `RUST_BACKTRACE=1` the
@@ -262,27 +206,7 @@ macro_rules! ct_peer_name {
 /// A target with `harness = false` does not run plain `#[test]` functions, and the compiler omits them without a
 /// warning. Move them to another target, or make them `#[peer_test]`s.
 ///
-/// # Slots
-/// A slot is the right to run one node. All concurrent runs of this user share the slots, and `--jobs` sets their
-/// number. A test takes one slot for each of its nodes, or as many as its `weight`, and at least one. A hook of a group
-/// or of the suite takes one slot while it runs.
-///
-/// Nodes that an init starts count only if a `weight` from 1 to 1000 says how many they are:
-/// `#[peer_group(weight = 3)]` for `init_per_group`, `peer::main!(weight = 3)` for
-/// [`init_per_suite`](macro@init_per_suite). The group holds these slots from before its init until after its end, when
-/// the nodes have ended. A weight without such an init is an error.
-///
-/// A group with a `weight` also reserves the slots for its tests, in the same step. So its tests never wait for other
-/// runs. A sequence reserves as many slots as its heaviest test needs, any other group as many as all its tests need
-/// together, but never more than exist. Nested groups use slots of this reservation. An `exclusive` test needs all
-/// slots, so nothing runs beside a group that has a weight and such a test.
-///
-/// A group that needs more slots than exist runs its tests one by one. Then more nodes run than there are slots. The
-/// same holds for a test that needs more slots than exist.
-///
-/// Nextest runs each test in its own process, with the surrounding inits. That process takes the weights of suite,
-/// groups and test together.
-///
+/// # Examples
 /// ```no_run
 /// use peer::prelude::*;
 ///
