@@ -78,6 +78,14 @@ async fn main() -> peer::Result {
         started.await??;
     }
     table.figure("ssh_64_at_once", begin.elapsed().as_secs_f64() * 1e3, "ms", None);
+    let rows = [
+        ("a node on a bare host: connect, copy the executable, start", "ssh_bare_host"),
+        ("the first node of a later run", "ssh_first"),
+        ("the next node", "ssh_next"),
+        ("64 nodes at once", "ssh_64_at_once"),
+        ("call", "ssh_call"),
+    ];
+    table.markdown(&["what", "time"], rows.map(|(label, figure)| (label.to_owned(), vec![figure.to_owned()])));
     marks::print(&table, &MARKS);
     Ok(())
 }

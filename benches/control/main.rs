@@ -1,7 +1,7 @@
 //! Measures what the control of peers costs. Compares it with the floor, which is the same work done with plain `std`
 //! in the same run, and with OTP's peer module where `erl` is installed.
 //!
-//! `cargo bench --bench control` prints lines `name value unit ratio-to-floor` and, at the end, which marks are met.
+//! `cargo bench --bench control` prints lines `name value unit ratio-to-floor`, then a Markdown table and which marks are met.
 //! `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`, `throughput`, `echo`, `fleet` and `memory`; `otp`
 //! adds OTP's figures to them. Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
 //! medians. Peer and floor take turns, so that other load on the machine affects both.
@@ -54,8 +54,9 @@ fn run() -> Outcome {
             "echo" => echo(&mut table)?,
             "fleet" => fleet(&mut table, &runtime)?,
             "memory" => {
-                let bytes = runtime.block_on(peers::idle_memory())?;
-                table.figure("idle_memory", bytes / 1e6, "MB", None);
+                for (name, calls) in [("idle_memory", 0), ("idle_memory_1", 1), ("idle_memory_30", 30)] {
+                    table.figure(name, runtime.block_on(peers::idle_memory(calls))? / 1e6, "MB", None);
+                }
             }
             _ => {}
         }
@@ -64,6 +65,7 @@ fn run() -> Outcome {
             otp.run(&mut table, part, "")?;
         }
     }
+    table.markdown(&["what", "peer", "floor", "ratio", "OTP"], targets::rows());
     marks::print(&table, &targets::MARKS);
     Ok(())
 }
@@ -135,10 +137,6 @@ fn echo(table: &mut Table) -> Outcome {
         for _ in 0..30 {
             floors.push(child.echo(1 << 20)?);
             bytes.push(caller.echo_bytes(1 << 20)?);
-        }
-        // In a loop of its own: a call takes half as long if the call before it left large free pages to the allocator.
-        for _ in 0..30 {
-            child.echo(1 << 20)?;
             lists.push(caller.echo_list(1 << 20)?);
         }
         child.end()?;

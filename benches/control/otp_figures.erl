@@ -5,7 +5,7 @@
 
 main([Suffix, Part]) ->
     [figures(Part, Kind, Connection, atom_to_list(Suffix))
-     || {Kind, Connection} <- [{"stdio", standard_io}, {"tcp", 0}]],
+     || {Kind, Connection} <- [{"stdio", standard_io}, {"tcp", {{127, 0, 0, 1}, 0}}]],
     halt(0).
 
 figures(boot, Kind, Connection, Suffix) ->
@@ -48,8 +48,9 @@ with(Connection, Fun) ->
     Fun(Peer),
     peer:stop(Peer).
 
+%% Without a name, so that the peer is not distributed and starts no EPMD, which would outlive the bench.
 start(Connection) ->
-    {ok, Peer, _} = peer:start_link(#{name => peer:random_name(), connection => Connection}),
+    {ok, Peer, _} = peer:start_link(#{connection => Connection}),
     Peer.
 
 call(Peer, Module, Function, Args) ->

@@ -140,10 +140,15 @@ pub(crate) async fn fleet(size: usize) -> Outcome<[f64; 3]> {
     Ok([(started - begun).as_secs_f64(), (called - started).as_secs_f64(), called.elapsed().as_secs_f64()])
 }
 
-/// Returns the resident memory of an idle peer after one call, in bytes.
-pub(crate) async fn idle_memory() -> Outcome<f64> {
+/// Returns the resident memory of a peer in bytes, a second after a small call and `large` calls of 1 MiB.
+// busy: the node is idle.
+pub(crate) async fn idle_memory(large: usize) -> Outcome<f64> {
     let peer = start(Connection::StandardIo).await?;
     peer.call(echo, (ByteBuf::from([7; 32]),)).await?;
+    for _ in 0..large {
+        peer.call(echo_list, (vec![7; 1 << 20],)).await?;
+    }
+    std::thread::sleep(Duration::from_secs(1));
     let status = std::fs::read_to_string(format!("/proc/{}/status", peer.os_pid().expect("it runs here")))?;
     peer.stop().await?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).ok_or("no VmRSS")?;

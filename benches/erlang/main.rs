@@ -8,7 +8,7 @@ use std::time::Instant;
 use peer::erlang::Erlang;
 use peer::prelude::*;
 use support::bench::marks::{Mark, most};
-use support::bench::table::Table;
+use support::bench::table::{Row, Table, compared};
 use support::bench::{cpu, marks};
 
 type Outcome<T = ()> = peer::Result<T>;
@@ -93,6 +93,26 @@ async fn measure() -> Outcome {
         node.stop().await?;
         otp.kill().await?;
     }
+    table.markdown(&["what", "Rust", "`erl`", "ratio"], rows());
     marks::print(&table, &MARKS);
     Ok(())
+}
+
+fn rows() -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (label, ours, theirs) in [
+        ("as a peer: boot", "rust_*_boot", "erl_*_boot"),
+        ("as a peer: call", "rust_*_call", "erl_*_call"),
+        ("as a peer: 1 MiB echoed", "rust_*_1MiB", "erl_*_1MiB"),
+        ("as the origin: call", "peer_to_erl_*", "otp_to_erl_*"),
+    ] {
+        for (kind, connection) in [("standard_io", "standard I/O"), ("tcp", "TCP"), ("dist", "distribution")] {
+            rows.push(compared(
+                &format!("{label}, {connection}"),
+                &ours.replace('*', kind),
+                &theirs.replace('*', kind),
+            ));
+        }
+    }
+    rows
 }

@@ -17,7 +17,7 @@ mod suite;
 
 use runs::{Role, Run, libtest};
 use support::bench::marks::{Mark, most};
-use support::bench::table::Table;
+use support::bench::table::{Table, compared};
 use support::bench::{marks, parts};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
@@ -62,6 +62,15 @@ fn run() -> Outcome {
             _ => slots(&mut table)?,
         }
     }
+    let rows = [
+        compared("an empty test under `peer::main!()`", "empty", "libtest_empty"),
+        compared("an empty test under stock libtest", "empty_under_libtest", "libtest_empty"),
+        compared("a test with one node", "test_1_node", "bare_1_node"),
+        compared("a test with four nodes", "test_4_nodes", "bare_4_nodes"),
+        compared("40 tests of four nodes on eight slots", "slots_40x4", "ideal_40x4"),
+        compared("peak memory of all their processes", "memory_40x4", ""),
+    ];
+    table.markdown(&["what", "`#[peer_test]`", "baseline", "ratio"], rows);
     marks::print(&table, &MARKS);
     Ok(())
 }
