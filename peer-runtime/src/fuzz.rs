@@ -7,6 +7,7 @@
 mod console;
 mod hello;
 mod messages;
+mod payloads;
 #[cfg(test)]
 mod seeds;
 mod stream;
@@ -18,6 +19,7 @@ mod tests;
 pub use console::console;
 pub use hello::hello;
 pub use messages::messages;
+pub use payloads::payloads;
 pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
@@ -36,6 +38,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("frames", frames),
     ("hello", hello),
     ("messages", messages),
+    ("payloads", payloads),
     #[cfg(feature = "erlang")]
     ("terms", terms),
 ];

@@ -19,4 +19,5 @@ mod portable;
 #[cfg(not(linux_backend))]
 pub(crate) use portable::*;
 
+pub(crate) mod byte_vec;
 pub(crate) mod tree;

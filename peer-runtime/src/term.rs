@@ -8,6 +8,8 @@ use std::borrow::Cow;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::util::buffers;
+
 mod de;
 mod display;
 mod error;
@@ -153,13 +155,14 @@ pub(crate) fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut V
     match reader.next() {
         Ok(Token::Tuple(items @ 1..)) => {
             writer::list(out, items);
-            out.extend_from_slice(reader.rest());
+            buffers::extend(out, reader.rest());
             writer::nil(out);
         }
         Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
         Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
         _ => return Err("the arguments are no tuple: write a single one as `(value,)`".to_owned()),
     }
+    buffers::recycle(term);
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Small tools that know nothing of peers: locks, threads, deadlines, text and settings.
 
 pub(crate) mod bounded_log;
+pub(crate) mod buffers;
 pub(crate) mod cargo;
 pub(crate) mod files;
 pub(crate) mod io_thread;

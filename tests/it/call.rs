@@ -3,5 +3,6 @@
 mod backtraces;
 mod calls;
 mod errors;
+mod large;
 mod panics;
 mod refused;

@@ -10,7 +10,8 @@ const FOLDER: &str = "peer-runtime/src/";
 /// A module imports only modules of earlier rows. So `node` and `origin` share nothing but `protocol`.
 const LAYERS: &[&[&str]] = &[
     &["util"],
-    &["os", "term"],
+    &["os"],
+    &["term"],
     &["diag"],
     &["distribution"],
     &["api"],

@@ -20,6 +20,7 @@ use super::table::{Event, Sent, Table};
 use super::{epmd, socket};
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{Atom, Pid, Reference};
+use crate::util::buffers;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
@@ -247,6 +248,7 @@ impl Cluster {
                         .frame(&payload, connection.capabilities)
                         .is_some_and(|head| send(&connection, &head, &payload))
                 });
+            buffers::recycle(payload);
             if !is_sent && let Some(answer) = control.unreachable() {
                 left.extend(self.receive(answer, atom(if is_supported { "noconnection" } else { "notsup" })));
             }
@@ -285,7 +287,12 @@ impl Cluster {
         let Ok(task) = task else { return self.end(&pid, &atom("badarg")) };
         let (call, tag) = task.split();
         let this = self.clone();
-        self.run(call, Done::new(move |outcome| this.end(&pid, &Task::reason(tag, outcome))));
+        let done = Done::new(move |outcome| {
+            let reason = Task::reason(tag, outcome);
+            this.end(&pid, &reason);
+            buffers::recycle(reason);
+        });
+        self.run(call, done);
     }
 
     /// Runs a function of this node.

@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use super::control::LARGEST;
 use super::handshake::Capabilities;
 use super::readers;
+use crate::util::buffers;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
 
@@ -90,7 +91,7 @@ impl Connection {
             return None;
         }
         queue.bytes.extend_from_slice(head);
-        queue.bytes.extend_from_slice(payload);
+        buffers::extend(&mut queue.bytes, payload);
         queue.last_sent = timeouts::now();
         Some(queue)
     }
@@ -246,8 +247,7 @@ impl Queue {
         self.written += stream.write(&self.bytes[self.written..])?;
         if self.written == self.bytes.len() {
             self.written = 0;
-            self.bytes.clear();
-            self.bytes.shrink_to(FULL);
+            buffers::clear(&mut self.bytes);
         } else if self.written > self.bytes.len() / 2 {
             self.bytes.drain(..self.written);
             self.written = 0;
@@ -278,15 +278,14 @@ impl Frames {
                 if !take(&self.partial[4..]) {
                     return false;
                 }
-                self.partial.clear();
-                self.partial.shrink_to(FULL);
+                buffers::clear(&mut self.partial);
                 continue;
             }
             if bytes.is_empty() {
                 return true;
             }
             let (more, rest) = bytes.split_at(missing.min(bytes.len()));
-            self.partial.extend_from_slice(more);
+            buffers::extend(&mut self.partial, more);
             bytes = rest;
         }
     }

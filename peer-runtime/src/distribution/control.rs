@@ -3,6 +3,7 @@
 use super::handshake::Capabilities;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
+use crate::util::buffers;
 
 /// The most bytes of a frame.
 pub(crate) const LARGEST: usize = 1 << 30;
@@ -185,7 +186,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
         36 => Control::Unlinked { id: parts.unsigned()?, from: pid(&mut parts)?, to: pid(&mut parts)? },
         _ => return Ok(None),
     };
-    Ok(Some((control, payload.to_vec())))
+    Ok(Some((control, buffers::copy(payload))))
 }
 
 fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {

@@ -1,6 +1,7 @@
 //! Builds terms from parts that are encoded already.
 
 use crate::term::{Term, writer};
+use crate::util::buffers;
 
 pub(crate) fn atom(name: &str) -> Vec<u8> {
     let mut out = Vec::new();
@@ -9,9 +10,9 @@ pub(crate) fn atom(name: &str) -> Vec<u8> {
 }
 
 pub(crate) fn tuple(parts: &[&[u8]]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(5 + parts.iter().map(|part| part.len()).sum::<usize>());
+    let mut out = Vec::with_capacity(64);
     writer::tuple(&mut out, parts.len());
-    parts.iter().for_each(|part| out.extend_from_slice(part));
+    parts.iter().for_each(|part| buffers::extend(&mut out, part));
     out
 }
 
@@ -19,7 +20,7 @@ pub(crate) fn list(parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
     if !parts.is_empty() {
         writer::list(&mut out, parts.len());
-        parts.iter().for_each(|part| out.extend_from_slice(part));
+        parts.iter().for_each(|part| buffers::extend(&mut out, part));
     }
     writer::nil(&mut out);
     out

@@ -8,6 +8,7 @@ use super::encoded::{atom, list, tuple};
 pub(crate) use crate::diag::error::Class;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid};
+use crate::util::buffers;
 
 /// The functions that other nodes can call.
 pub(crate) trait Functions: Send + Sync {
@@ -122,13 +123,19 @@ impl Task {
             return Err(Problem::Other("the list of arguments of `erpc`"));
         }
         let tag = if parts == 4 { Some(reader.skip()?.to_vec()) } else { None };
-        Ok(Self { call: invocation(&mut reader, leader)?, tag })
+        let call = invocation(&mut reader, leader)?;
+        buffers::recycle(arguments);
+        Ok(Self { call, tag })
     }
 
     /// The reason with which the process ends.
     pub(super) fn reason(tag: Option<Vec<u8>>, outcome: Outcome) -> Vec<u8> {
         let reason = match (&tag, outcome) {
-            (Some(tag), Outcome::Returned(value)) => tuple(&[tag, &atom("return"), &value]),
+            (Some(tag), Outcome::Returned(value)) => {
+                let reason = tuple(&[tag, &atom("return"), &value]);
+                buffers::recycle(value);
+                reason
+            }
             (Some(tag), Outcome::Raised { class: Class::Error, reason, stack }) => {
                 tuple(&[tag, &atom("error"), &reason, &stack])
             }
@@ -148,7 +155,7 @@ impl Task {
 pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<Invocation, Problem> {
     let mut name = || Ok(Atom::new(reader.atom()?.into_owned()));
     let (module, function) = (name()?, name()?);
-    Ok(Invocation { module, function, arguments: reader.skip()?.to_vec(), leader })
+    Ok(Invocation { module, function, arguments: buffers::copy(reader.skip()?), leader })
 }
 
 /// The reason with which a process ends that runs only this call.

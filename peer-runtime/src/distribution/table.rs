@@ -9,6 +9,7 @@ use super::control::{Control, Item};
 use super::encoded::atom;
 use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Reference};
+use crate::util::buffers;
 
 /// What a process receives. The terms are encoded, without their version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -279,7 +280,7 @@ impl Table {
         });
         let downs = process.watchers.into_iter().map(|(reference, (to, item))| {
             let down = Control::Down { item, to: to.clone(), reference };
-            Sent::new(&to, down, reason.to_vec())
+            Sent::new(&to, down, buffers::copy(reason))
         });
         let watched = process.watched.into_iter();
         let others = watched.filter_map(|(reference, watched)| stop_watching(pid, reference, watched));

@@ -22,6 +22,7 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "console" => console(),
         "frames" => frames(),
         "hello" => hello(),
+        "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]
         "terms" => terms(),
         "messages" => both().iter().map(|frame| frame[4..].to_vec()).collect(),

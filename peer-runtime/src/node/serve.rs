@@ -18,6 +18,7 @@ use crate::protocol::link::blocking::Incoming;
 use crate::protocol::wire::frame::Item;
 use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
 use crate::stacks;
+use crate::util::buffers;
 use crate::util::threads;
 
 /// Serves a node without main: starts its threads, reports it as started, and never returns.
@@ -92,6 +93,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             ToPeer::Cast { function } => (None, function),
             other => {
                 handle(node, other, payload);
+                buffers::recycle(frame);
                 continue;
             }
         };
@@ -112,6 +114,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         if !call::run(node, seq, &function, payload) {
             node.out.flush();
         }
+        buffers::recycle(frame);
         // As the leader, this thread sends its reply before it waits for the next frame.
         match lead.take() {
             Some(leader) => incoming = leader,
@@ -124,7 +127,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
 fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
     loop {
         match incoming.stream.next() {
-            Ok(Some(Item::Frame(frame))) => return frame.to_vec(),
+            Ok(Some(Item::Frame(frame))) => return buffers::copy(frame),
             Ok(None) => {}
             Ok(Some(Item::Console(_))) | Err(_) => protocol_broken(node),
         }

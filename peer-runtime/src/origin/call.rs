@@ -18,6 +18,7 @@ use crate::api::codec;
 use crate::api::owner::PeerEvent;
 use crate::diag::error::{Error, ErrorKind};
 use crate::protocol::wire::message::Refusal;
+use crate::util::buffers;
 use crate::util::cargo;
 use crate::util::timeouts::{CALL, Deadline};
 
@@ -97,6 +98,7 @@ impl UntypedCall {
         let answer = self.peer.calls.add(seq, &self.function, Deadline::of_user(self.timeout));
         // If the connection is closed, the call receives the reason as its answer.
         self.peer.outbox.send(&frame);
+        buffers::recycle(frame);
         self.state = CallState::Sent { seq, answer };
         Ok(())
     }
@@ -186,6 +188,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
             if codec::is_err::<R>(&payload) {
                 self.call.peer.calls.returned_err(&self.call.function);
             }
+            buffers::recycle(payload);
             Ok(result)
         })
     }

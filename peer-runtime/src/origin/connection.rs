@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,6 +23,7 @@ use crate::protocol::link::tcp::{Caller, Listener};
 use crate::protocol::wire::first_edition;
 use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
+use crate::util::buffers;
 use crate::util::io_thread;
 
 /// The most bytes that are read after the end of a peer, if a child continues to write. A pipe or a socket holds less.
@@ -140,6 +142,8 @@ impl FrameReader {
     /// Handles what arrives until the connection ends, or the process has ended and all is handled.
     pub(super) async fn run(mut self) {
         let mut ending = self.context.ending.clone();
+        // Outside the loop, so that a message does not register and remove a waiter.
+        let mut ended = pin!(io_thread::is_set(&mut ending));
         let mut is_full = false;
         let why = loop {
             if let Err(reason) = self.handle_all() {
@@ -156,7 +160,7 @@ impl FrameReader {
             let room = self.stream.spare().len();
             tokio::select! {
                 biased;
-                () = io_thread::is_set(&mut ending) => break self.drain().err(),
+                () = &mut ended => break self.drain().err(),
                 read = self.reader.read(self.stream.spare()) => match read {
                     Ok(bytes) if bytes > 0 => {
                         is_full = bytes == room;
@@ -223,7 +227,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
         return Ok(false);
     }
     match message {
-        ToOrigin::Reply { seq } => shared.answered(seq, CallAnswer::Reply(payload.to_vec())),
+        ToOrigin::Reply { seq } => shared.answered(seq, CallAnswer::Reply(buffers::copy(payload))),
         ToOrigin::Panic { seq, panic } => shared.answered(seq, CallAnswer::Panic(panic)),
         ToOrigin::Refused { seq, refusal, text } => shared.answered(seq, CallAnswer::Refused(refusal, text.to_owned())),
         ToOrigin::Message { to, type_name, encoding } => {

@@ -72,7 +72,7 @@ impl Peer {
         let _ = function;
         let shared = self.shared();
         let frame = shared.typed(std::any::type_name::<F>(), &|out| F::encode(&args, out));
-        Call::new(shared, shown, frame, codec::take_whole)
+        Call::new(shared, shown, frame, codec::from_postcard)
     }
 
     /// Calls the function `name` of `module` on a node of any build, such as another executable. Mirrors the arguments

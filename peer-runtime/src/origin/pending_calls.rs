@@ -1,6 +1,6 @@
 //! The calls that one peer has not answered.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ pub(super) struct PendingCalls {
 
 #[derive(Default)]
 struct CallTable {
-    pending: HashMap<u64, PendingCall>,
+    pending: BTreeMap<u64, PendingCall>,
     closed: Option<Reason>,
     armed: Option<Instant>,
     /// When the last call began that the history has.

@@ -3,10 +3,9 @@
 //! It accepts what Erlang code writes for a value: an atom, a string or a binary for a `String`, a map, a record or a
 //! list of pairs for a struct.
 
-use std::any::type_name;
 use std::borrow::Cow;
 
-use serde::de::value::{BorrowedBytesDeserializer, SeqDeserializer};
+use serde::de::value::BorrowedBytesDeserializer;
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::display::shown;
@@ -15,6 +14,7 @@ use super::items::Items;
 use super::mapping::{ATOM, TERM, is_name, is_none, snake};
 use super::reader::{Reader, Token, magnitude, signed};
 use super::writer::{BYTES, TRUE};
+use crate::os::byte_vec;
 
 type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
 
@@ -266,10 +266,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
-            // Many times as fast as a term for each byte. Other types of items need that term.
-            Token::Binary(bytes) if type_name::<V::Value>() == type_name::<Vec<u8>>() => {
-                visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()))
-            }
+            Token::Binary(bytes) if byte_vec::is_visitor::<V>() => byte_vec::visit::<V, _>(bytes),
             token => self.items(token, None, visitor),
         }
     }

@@ -7,6 +7,7 @@ use super::error::InvalidTerm;
 use super::mapping::{ATOM, CHARLIST, NONE_AS_NIL, TERM, needs_some, snake};
 use super::reader::{DEPTH, LONGEST_ATOM, Reader};
 use super::{tag, writer};
+use crate::os::byte_vec;
 
 type Result<T = (), E = InvalidTerm> = std::result::Result<T, E>;
 
@@ -188,6 +189,17 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
             _ => writer::binary(self.out, bytes),
         }
         Ok(())
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
+        // Every empty sequence is a list.
+        if let Some(bytes) = byte_vec::bytes(&items).filter(|bytes| !bytes.is_empty()) {
+            (self.style, self.last) = (Style::Binary, Last::Other);
+            return self.serialize_bytes(bytes);
+        }
+        let mut parts = self.serialize_seq(None)?;
+        items.into_iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
+        ser::SerializeSeq::end(parts)
     }
 
     fn serialize_none(self) -> Result {

@@ -1,6 +1,7 @@
 //! Appends terms to a buffer, in the forms that every release since OTP 25 reads.
 
 use super::tag;
+use crate::util::buffers;
 
 /// The term `true`.
 pub(super) const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
@@ -59,7 +60,7 @@ pub(super) fn record(out: &mut Vec<u8>, fields: usize, is_exported: bool) {
 
 pub(crate) fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
     long(out, tag::BINARY, bytes.len());
-    out.extend_from_slice(bytes);
+    buffers::extend(out, bytes);
 }
 
 /// Appends a string as Erlang's own functions take it: a list of characters.

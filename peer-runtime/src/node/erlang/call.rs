@@ -17,6 +17,7 @@ use crate::os;
 use crate::protocol::registry::{self, EncodedCall, Handler};
 use crate::protocol::wire::message::{Function, Refusal, ToOrigin};
 use crate::term::reader::Reader;
+use crate::util::buffers;
 use crate::util::mutex::Mutex;
 
 /// More than a message has around the result, in bytes.
@@ -44,7 +45,10 @@ pub(in crate::node) fn run(
                 let text = "its result, or its exception, exceeds the limit";
                 node.queue(&ToOrigin::Refused { seq, refusal: Refusal::TooLarge, text }, &[]);
             }
-            Ok(result) => node.queue(&ToOrigin::Reply { seq }, &result),
+            Ok(result) => {
+                node.queue(&ToOrigin::Reply { seq }, &result);
+                buffers::recycle(result);
+            }
             Err((class, exception)) => node.queue(&ToOrigin::Raised { seq, class }, &exception),
         }
     });
@@ -75,6 +79,7 @@ impl Functions for Served {
                     Err((class, exception)) => raised(class, &exception),
                 });
             });
+            buffers::recycle(arguments);
         };
         if distribution::may_defer() {
             thread_local!(static WATCHED: () = os::watch_this_thread());

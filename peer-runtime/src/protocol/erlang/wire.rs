@@ -10,6 +10,7 @@ use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin, ToPeer};
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{self, Atom, Term, tag, writer};
+use crate::util::buffers;
 
 mod stream;
 
@@ -29,8 +30,8 @@ impl Encode for Encoder {
     }
 
     fn encode(&self, mut frames: &[u8]) -> Vec<u8> {
-        let mut out = Vec::with_capacity(frames.len() + 64);
-        let mut term = Vec::new();
+        let mut out = Vec::with_capacity(128);
+        let mut term = Vec::with_capacity(128);
         while let Some((frame, rest)) = frame::split(frames) {
             frames = rest;
             term.clear();
@@ -40,6 +41,7 @@ impl Encode for Encoder {
                 self.framing.append(&term, &mut out);
             }
         }
+        buffers::recycle(term);
         out
     }
 }
@@ -63,7 +65,7 @@ pub(crate) fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
         ToPeer::Message { to, .. } => write_message(&to, payload, out),
         ToPeer::IoReply => {
             begin(out, 4, "io_reply");
-            out.extend_from_slice(payload);
+            buffers::extend(out, payload);
         }
         ToPeer::Halt => cast("erlang", "halt", out),
         ToPeer::Shutdown => cast("init", "stop", out),
@@ -91,7 +93,7 @@ fn apply(function: &Function<'_>, arguments: &[u8], out: &mut Vec<u8>) {
     };
     writer::atom(out, &term::module(module));
     writer::atom(out, name);
-    out.extend_from_slice(arguments);
+    buffers::extend(out, arguments);
 }
 
 fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
@@ -103,7 +105,7 @@ fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
     };
     begin(out, 3, "message");
     to.append(out);
-    out.extend_from_slice(content);
+    buffers::extend(out, content);
 }
 
 /// Reads the recipient of a message: a name, a pid, or the address of a mailbox, which a call has taken to Erlang.
@@ -147,7 +149,7 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
         ("io_reply", 4) => message::header(&ToPeer::IoReply, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to a peer")),
     }
-    out.extend_from_slice(reader.rest());
+    buffers::extend(out, reader.rest());
     Ok(())
 }
 
@@ -164,11 +166,11 @@ pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
         }
         ToOrigin::Reply { seq } => {
             reply(seq, "ok", out);
-            out.extend_from_slice(payload);
+            buffers::extend(out, payload);
         }
         ToOrigin::Raised { seq, class } => {
             reply(seq, class, out);
-            out.extend_from_slice(payload);
+            buffers::extend(out, payload);
         }
         // `{Reason, Stack}`, as all exceptions.
         ToOrigin::Refused { seq, text, .. } => {
@@ -180,7 +182,7 @@ pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
         ToOrigin::Message { to, .. } => write_message(&to, payload, out),
         ToOrigin::IoRequest => {
             begin(out, 4, "io_request");
-            out.extend_from_slice(payload);
+            buffers::extend(out, payload);
         }
         _ => {}
     }
@@ -212,7 +214,7 @@ pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Probl
         ("io_request", 4) => message::header(&ToOrigin::IoRequest, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
     }
-    out.extend_from_slice(reader.rest());
+    buffers::extend(out, reader.rest());
     Ok(())
 }
 

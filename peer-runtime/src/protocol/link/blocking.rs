@@ -13,6 +13,7 @@ use socket2::SockRef;
 use crate::os;
 use crate::protocol::wire::dialect::Encode;
 use crate::protocol::wire::frame::{Item, Stream};
+use crate::util::buffers;
 use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
 use crate::util::timeouts::Deadline;
@@ -144,17 +145,21 @@ impl Outgoing {
             return;
         }
         let bytes = encoder.encode(&state.queue);
-        state.queue.clear();
+        buffers::clear(&mut state.queue);
         // The thread notices a lost connection.
         let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
-        state.sending = sent < bytes.len();
+        if sent == bytes.len() {
+            return buffers::recycle(bytes);
+        }
+        state.sending = true;
         let send_rest = move || {
             self.write_bytes(&bytes[sent..]);
+            buffers::recycle(bytes);
             self.state.lock().sending = false;
             self.idle.notify_all();
             self.flush_if_idle();
         };
-        if state.sending && threads::spawn("peer-send", send_rest).is_err() {
+        if threads::spawn("peer-send", send_rest).is_err() {
             (self.lost)();
         }
     }
@@ -214,9 +219,9 @@ impl Outgoing {
             std::mem::swap(&mut bytes, &mut state.queue);
             drop(state);
             self.write_all(&bytes);
-            bytes.clear();
+            buffers::clear(&mut bytes);
             state = self.state.lock();
-            if state.queue.is_empty() && bytes.capacity() <= HELD {
+            if state.queue.is_empty() {
                 // The next sender needs no new buffer.
                 std::mem::swap(&mut bytes, &mut state.queue);
             }
@@ -236,7 +241,9 @@ impl Outgoing {
     /// Writes all bytes. After an error the connection is lost: the origin cannot read anything after half a frame.
     fn write_all(&self, bytes: &[u8]) {
         if let Some(encoder) = self.dialect.get() {
-            return self.write_bytes(&encoder.encode(bytes));
+            let bytes = encoder.encode(bytes);
+            self.write_bytes(&bytes);
+            return buffers::recycle(bytes);
         }
         self.write_bytes(bytes);
     }

@@ -13,13 +13,14 @@ use tokio::sync::Notify;
 
 use crate::os;
 use crate::protocol::wire::dialect::Encode;
+use crate::util::buffers;
 use crate::util::mutex::Mutex;
 
 /// How many frames senders write themselves until something arrives from the peer. The I/O thread writes further
 /// frames, many at once.
 const ALONE: usize = 2;
 
-/// An empty queue with a larger capacity is freed.
+/// How many written bytes may stay at the start of a short queue.
 const KEPT: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -95,7 +96,10 @@ impl Outbox {
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(crate) fn send(&self, frame: &[u8]) -> bool {
         if let Some(encoder) = self.dialect.get() {
-            return self.send_bytes(&encoder.encode(frame));
+            let bytes = encoder.encode(frame);
+            let is_sent = self.send_bytes(&bytes);
+            buffers::recycle(bytes);
+            return is_sent;
         }
         self.send_bytes(frame)
     }
@@ -113,7 +117,7 @@ impl Outbox {
             _ => 0,
         };
         if written < frame.len() {
-            state.queue.extend_from_slice(&frame[written..]);
+            buffers::extend(&mut state.queue, &frame[written..]);
             drop(state);
             self.left.notify_one();
         }
@@ -144,8 +148,8 @@ impl Outbox {
                 let mut state = self.state.lock();
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;
-                if state.sent > KEPT {
-                    // The queue may never be empty.
+                if state.sent > KEPT.max(state.queue.len() / 2) {
+                    // The queue may never be empty. At half of it, moving the rest takes linear time in all.
                     let sent = std::mem::take(&mut state.sent);
                     state.queue.drain(..sent);
                 }
@@ -157,10 +161,7 @@ impl Outbox {
                 // A cast gets no reply that would reset the count, so an empty queue resets it, too.
                 state.unheard = 0;
                 state.sent = 0;
-                if state.queue.capacity() > KEPT {
-                    state.queue = Vec::new();
-                }
-                state.queue.clear();
+                buffers::clear(&mut state.queue);
             }
             self.left.notified().await;
         }

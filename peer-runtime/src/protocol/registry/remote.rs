@@ -139,7 +139,7 @@ macro_rules! functions {
             #[allow(non_snake_case, unused_variables, reason = "one name for type and value; there may be none")]
             fn write(&self, out: &mut Vec<u8>) -> Result<(), String> {
                 let ($($argument,)*) = self;
-                $(codec::put($argument, out)?;)*
+                $(codec::to_postcard($argument, out)?;)*
                 Ok(())
             }
             #[allow(unused_variables, reason = "there may be no arguments")]
@@ -207,7 +207,7 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
     let result = result.sent().map_err(|failure| (Refusal::Returned, format!("it returned an error: {failure:?}")))?;
     let encoded = match encoding {
-        Encoding::Postcard => codec::put(&result, &mut out),
+        Encoding::Postcard => codec::to_postcard(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
         Encoding::Term => term::append_owned(&result, &mut out),
     };

@@ -3,13 +3,12 @@
 use super::MAGIC;
 use super::dialect::Decode;
 pub(crate) use super::item::{Item, TooLong};
+use crate::util::buffers;
 
 /// The size of the length before each frame, in bytes.
 const PREFIX: usize = 4;
 /// The size of a buffer at first, and again after a large frame.
 pub(crate) const ROOM: usize = 16 << 10;
-/// A larger buffer is freed when it is empty.
-const KEEP: usize = 4 << 20;
 
 /// The receiving end: bytes in, frames out.
 #[derive(Debug)]
@@ -64,8 +63,8 @@ impl Stream {
     pub(crate) fn spare(&mut self) -> &mut [u8] {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
-            if self.buffer.len() > KEEP {
-                self.buffer = vec![0; ROOM];
+            if self.buffer.len() > buffers::LARGE {
+                buffers::recycle(std::mem::replace(&mut self.buffer, vec![0; ROOM]));
             }
         }
         if self.end == self.buffer.len() {
@@ -74,7 +73,7 @@ impl Stream {
                 (self.start, self.end) = (0, self.end - self.start);
             } else {
                 let larger = self.larger();
-                self.buffer.resize(larger, 0);
+                buffers::grow(&mut self.buffer, larger);
             }
         }
         &mut self.buffer[self.end..]
@@ -89,7 +88,7 @@ impl Stream {
             }
             _ => 0,
         };
-        promised.clamp(has * 2, has * 8)
+        if promised > has { promised.min(has * 8) } else { has * 2 }
     }
 
     /// Records that `bytes` bytes were written to [`spare`](Self::spare).

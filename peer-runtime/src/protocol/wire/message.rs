@@ -12,6 +12,7 @@ use crate::api::barrier::{Members, Verdict};
 use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::Target;
 use crate::diag::panic::RemotePanic;
+use crate::util::buffers;
 
 /// The boot specification: what a peer needs to know before anything else.
 #[derive(Clone, Serialize, Deserialize, PartialEq, Eq)]
@@ -186,7 +187,7 @@ pub(crate) fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a 
 pub(crate) fn append<M: Serialize>(out: &mut Vec<u8>, limit: usize, message: &M, payload: &[u8]) -> Result<(), usize> {
     frame::append(out, limit, |out| {
         header(message, out);
-        out.extend_from_slice(payload);
+        buffers::extend(out, payload);
     })
 }
 

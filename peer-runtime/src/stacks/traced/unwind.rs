@@ -15,10 +15,12 @@ use super::thread::{Call, Thread};
 const FRAMES: usize = 200;
 
 /// Where tokio and this crate park the threads that have no work.
-const PARKED: [&str; 7] = [
+const PARKED: &[&str] = &[
     "multi_thread::park::",
     "blocking::pool::Inner",
     "peer_runtime::node::lead",
+    "peer_runtime::node::serve::serve_here",
+    "peer_runtime::util::buffers::free_when_idle",
     "peer_runtime::os::linux::wakeups::Wakeups",
     "peer_runtime::protocol::link::",
     // In servers of earlier releases.
@@ -91,7 +93,7 @@ fn is_parked(calls: &[Call]) -> bool {
         !call.function.contains("::")
             || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
     };
-    calls.iter().all(is_library) && calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, &PARKED))
+    calls.iter().all(is_library) && calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, PARKED))
 }
 
 /// The addresses of the code that runs, innermost first, each with its stack pointer and its frame pointer.

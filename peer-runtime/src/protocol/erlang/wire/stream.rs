@@ -4,6 +4,7 @@ use crate::protocol::wire::dialect::Decode;
 use crate::protocol::wire::item::{Item, TooLong};
 use crate::term::reader::Problem;
 use crate::term::tag;
+use crate::util::buffers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
@@ -21,11 +22,11 @@ impl Framing {
         match self {
             Self::Length => {
                 out.extend(length);
-                out.extend_from_slice(term);
+                buffers::extend(out, term);
             }
             Self::Characters => {
                 let checksum = crc32fast::hash(term).to_be_bytes();
-                out.reserve(2 * term.len() + 16);
+                buffers::reserve(out, 2 * term.len() + 16);
                 for part in [&length[..], term, &checksum] {
                     out.extend(part.iter().flat_map(|byte| [0xc3 | byte >> 4 << 2, 0xc3 | (byte & 15) << 2]));
                 }
@@ -89,6 +90,7 @@ impl Decode for Decoder {
     }
 
     fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong> {
+        buffers::clear(&mut self.item);
         match self.framing {
             Framing::Length => {
                 let skipped = self.skipped.min(bytes.len());
@@ -170,6 +172,7 @@ impl Decoder {
                 self.skipped -= 1;
                 continue;
             }
+            buffers::reserve(&mut self.halves, 1);
             self.halves.push(byte >> 2 & 15);
             if self.wanted(limit).is_none_or(|wanted| self.halves.len() - self.start < wanted) {
                 if next.is_none() {
@@ -249,7 +252,7 @@ impl Decoder {
 
     fn forget(&mut self) {
         if self.start == self.halves.len() {
-            self.halves.clear();
+            buffers::clear(&mut self.halves);
             self.start = 0;
         }
     }
