@@ -8,16 +8,14 @@ use super::actor::{Actor, Holding, Progress, WaitKind};
 use super::graph::Graph;
 use super::memory::Memory;
 use super::module;
-use super::progress::Counters;
+use super::progress::{Counters, Pace};
 use super::sample::Sample;
 use super::sockets::{self, Client};
 use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
 use super::unanswered::Earlier;
-use crate::util::timeouts::{self, Deadline, PROGRESS};
+use crate::util::timeouts::{self, Deadline};
 
-/// How often a task is read again while it is watched.
-const ROUNDS: u32 = 10;
 /// How many tasks with the same frames are watched. The others count as the last of these.
 const ALIKE: usize = 32;
 
@@ -152,15 +150,15 @@ impl Inspection {
             branch.holds.iter().any(|held| matches!(held, Holding::UnreadSocket(it) if descriptors.contains(it)))
         };
         let counters = |thread: &Thread| Counters::of(pid, thread.tid?);
-        let busy = threads.iter().filter_map(|it| Some((it, counters(it)?))).filter(|(_, it)| it.may_spin());
-        let busy: Vec<_> = busy.collect();
+        let has_runnable_task = watched.iter().any(|it| it.first.is_running || it.first.is_scheduled);
+        let mut pace = Pace::new(pid, threads.iter().filter_map(|it| it.tid), has_runnable_task);
         let ignored: Vec<Client> = clients.into_iter().filter(|client| client.is_ignored).collect();
         let mut all = self.actors.iter().chain(watched.iter().flat_map(|it| &it.first.branches));
-        let is_active = !busy.is_empty() || watched.iter().any(|it| it.first.is_running);
-        if is_active || !ignored.is_empty() || all.any(|it| it.is_notable() || neglects_client(it)) {
+        if pace.may_spin() || !ignored.is_empty() || all.any(|it| it.is_notable() || neglects_client(it)) {
             let before: Vec<_> = users.iter().map(|thread| counters(thread)).collect();
-            read_again(tasks, &mut watched);
-            let polled: Vec<u64> = watched.iter().filter(|it| it.running == ROUNDS).map(|it| it.task.address).collect();
+            read_again(tasks, &mut watched, &mut pace);
+            let ran = watched.iter().filter(|it| it.running > 0).map(|it| (it.task.address, it.running));
+            let (polled, yielding): (Vec<_>, Vec<_>) = ran.partition(|(_, running)| *running == pace.rounds());
             watched.retain(|it| !it.has_ended);
             for ((thread, actor), before) in users.iter().zip(&mut self.actors).zip(before) {
                 let measured = before.zip(counters(thread));
@@ -169,11 +167,20 @@ impl Inspection {
                     None if thread.tid.is_none() => Progress::None,
                     None => Progress::Moves,
                 };
+                let has_one_of = |tasks: &[(u64, u32)]| tasks.iter().any(|(task, _)| thread.words.contains(task));
+                // It is parked now, and another thread has taken its task.
+                if actor.progress == Progress::None
+                    && actor.is_in_runtime
+                    && has_one_of(&yielding)
+                    && !has_one_of(&polled)
+                {
+                    actor.progress = Progress::Moves;
+                }
                 // A loop that sleeps or prints moves, but its task never yields.
                 if actor.progress == Progress::Moves
                     && actor.is_in_runtime
                     && measured.is_some_and(|(before, after)| before.ran(after))
-                    && polled.iter().any(|task| thread.words.contains(task))
+                    && has_one_of(&polled)
                 {
                     actor.progress = Progress::None;
                 }
@@ -184,10 +191,13 @@ impl Inspection {
             }
             self.ignores_client = !ignored.is_empty() && sockets::clients(pid).iter().any(|it| ignored.contains(it));
         }
-        let is_busy = busy.iter().any(|(thread, before)| counters(thread).is_some_and(|after| before.ran(after)));
         let thread_has_task = self.actors.iter().any(|it| it.is_in_runtime && it.progress != Progress::Moves);
-        for Watched { first, has_moved, running, runnable, .. } in watched {
-            let spins = is_busy && !thread_has_task && running > 0 && runnable > ROUNDS / 2;
+        let contenders = watched.iter().filter(|it| it.runnable > pace.rounds() / 2).count();
+        let polling: Vec<_> =
+            users.iter().zip(&self.actors).filter(|(_, it)| it.is_in_runtime).map(|(it, _)| it).collect();
+        for Watched { task, first, has_moved, running, runnable, .. } in watched {
+            let is_alone = contenders == 1 && polling.iter().all(|thread| thread.words.contains(&task.address));
+            let spins = !thread_has_task && pace.shows_spin(running, runnable, is_alone);
             let progress = match () {
                 () if spins => Progress::Spins,
                 // Its thread shows where it is now.
@@ -260,9 +270,7 @@ impl Inspection {
 
 const PARKING_LOT: &str = "parking_lot::raw_";
 
-// busy: measures progress over a time
-#[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
-fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
+fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
     let mut groups: BTreeMap<_, Vec<&mut Watched>> = BTreeMap::new();
     for watched in all {
         let TaskSample { is_running, is_scheduled, branches } = &watched.first;
@@ -271,8 +279,8 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched]) {
     }
     let is_same =
         |(a, b): (&Actor, &Actor)| Arc::ptr_eq(&a.frames, &b.frames) && a.waits == b.waits && a.holds == b.holds;
-    for _ in 0..ROUNDS {
-        std::thread::sleep(PROGRESS / ROUNDS);
+    for _ in 0..pace.rounds() {
+        pace.next_round();
         let Some(tasks) = tasks else { continue };
         for watched in groups.values_mut().flat_map(|group| group.iter_mut().take(ALIKE)) {
             let (first, now) = (&watched.first.branches, tasks.read(watched.task));

@@ -4,7 +4,71 @@ use std::time::Duration;
 
 use super::actor::Progress;
 use crate::os::Inspected;
-use crate::util::timeouts::PROGRESS;
+use crate::util::timeouts::{Deadline, PROGRESS};
+
+/// How many samples are taken of an idle node, and of a busy one. A task that spins and yields is neither running nor
+/// scheduled while its thread polls for I/O, so a few samples can miss it.
+const ROUNDS: u32 = 10;
+const BUSY_ROUNDS: u32 = 40;
+/// How many threads of a node are asked whether it is busy.
+const BUSIEST: usize = 8;
+/// How long the samples of one node may wait for it to get a processor.
+const STARVED: Duration = Duration::from_secs(2);
+
+/// Spaces the samples of a node. On a loaded machine, all samples between two of its time slices would be the same.
+pub(super) struct Pace {
+    pid: u32,
+    /// The threads that have run longest. A task that spins may move between them.
+    threads: Vec<u32>,
+    deadline: Deadline,
+    /// Whether a thread has run for a round, and was still runnable.
+    was_busy: bool,
+}
+
+impl Pace {
+    /// `has_runnable_task` marks a node as busy although no thread is runnable at this moment.
+    pub(super) fn new(pid: u32, tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
+        let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(pid, tid)?))).collect();
+        let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
+        all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.active)));
+        let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
+        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false }
+    }
+
+    pub(super) fn may_spin(&self) -> bool {
+        !self.threads.is_empty()
+    }
+
+    pub(super) fn rounds(&self) -> u32 {
+        if self.may_spin() { BUSY_ROUNDS } else { ROUNDS }
+    }
+
+    /// Whether a task spins that was running, and running or scheduled, in so many rounds. `is_alone` says that nothing
+    /// else can have kept it in the queue.
+    pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
+        // On a loaded machine, a worker loses its processor just when it has scheduled the task and wakes another worker.
+        // Then no sample may find the task running.
+        let is_polled = running > 0 || is_alone && runnable > self.rounds() * 3 / 4;
+        self.was_busy && is_polled && runnable > self.rounds() / 2
+    }
+
+    /// Waits until the next sample can differ from the last one.
+    #[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
+    pub(super) fn next_round(&mut self) {
+        let read = || self.threads.iter().map(|tid| Counters::of(self.pid, *tid));
+        let before: Vec<_> = read().collect();
+        loop {
+            std::thread::sleep(PROGRESS / self.rounds());
+            let pairs = before.iter().zip(read()).filter_map(|(before, now)| before.zip(now));
+            let runnable: Vec<_> = pairs.filter(|(_, now)| now.may_spin()).collect();
+            let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
+            if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
+                self.was_busy |= has_run;
+                return;
+            }
+        }
+    }
+}
 
 /// The counters of a thread at one moment.
 #[derive(Clone, Copy)]
@@ -31,7 +95,7 @@ impl Counters {
     }
 
     /// Whether it runs, and has run for some time.
-    pub(super) fn may_spin(self) -> bool {
+    fn may_spin(self) -> bool {
         self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS / 8)
     }
 
@@ -48,5 +112,19 @@ impl Counters {
             (true, false) => Progress::None,
             _ => Progress::Moves,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
+        let pace = |was_busy| Pace { pid: 0, threads: vec![0], deadline: Deadline::at(None), was_busy };
+        assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
+        assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
+        assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));
+        assert!(!pace(true).shows_spin(3, 5, true));
     }
 }
