@@ -101,6 +101,8 @@ pub use peer_runtime::{
 };
 #[cfg(feature = "faults")]
 pub use peer_runtime::{Disk, FileLoss, PowerLoss};
+#[cfg(feature = "faults")]
+pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
 #[cfg(feature = "test")]
 pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
 

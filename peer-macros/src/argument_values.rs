@@ -117,7 +117,7 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
-        "disks" | "exclusive" | "fillable" | "own_dirs" | "sequence" => quote!(true),
+        "disks" | "exclusive" | "network" | "fillable" | "own_dirs" | "sequence" => quote!(true),
         "everywhere" | "parallel" | "crate" => return None,
         _ => return repeat(&name, argument, errors),
     };

@@ -11,7 +11,7 @@ use crate::{argument_values, hook, path};
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let known = ["parallel", "sequence", "shuffle[ = 42]", "timetrap = \"30s\"", "weight = 3", path::CRATE];
+    let known = ["parallel", "sequence", "shuffle[ = 42]", "timetrap = \"30s\"", "weight = 3", "network", path::CRATE];
     let known = [&known[..], &argument_values::REPEATS];
     let arguments = Arguments::read("#[peer_group]", arguments, &known.concat(), &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
@@ -68,7 +68,7 @@ fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
 pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
     let (face, arguments) = path::split_face(input);
     let mut errors = Errors::default();
-    let known = ["timetrap = \"30s\"", "weight = 3"];
+    let known = ["timetrap = \"30s\"", "weight = 3", "network"];
     let arguments = Arguments::read("peer::main!", arguments, &known, &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     if fields.is_empty() {

@@ -13,7 +13,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 18] = [
+const KNOWN: [&str; 19] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -28,6 +28,7 @@ const KNOWN: [&str; 18] = [
     "weight = 8",
     "exclusive",
     "own_dirs",
+    "network",
     "disks",
     "fillable",
     "ports = [\"client\", \"raft\"]",

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 #[cfg(feature = "test")]
 use crate::harness;
+use crate::net;
 use crate::node;
 use crate::os;
 use crate::os::loader;
@@ -28,6 +29,7 @@ fn before_main(start: &os::Start) {
         keeper::serve(start);
     }
     host::serve_if_asked(&args);
+    net::serve_if_asked(&args);
     node::erlang::offer_functions();
     // Registered first, so they run last, the second one before the first.
     os::at_exit(client::end_keeper);

@@ -32,6 +32,8 @@ mod stacks;
 
 mod process;
 
+mod net;
+
 mod disk;
 
 pub mod node;
@@ -88,5 +90,10 @@ pub use protocol::registry::RemoteFn;
 pub use scope::{Entered, Nodes, Scope, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
 pub use util::name::random_name;
 pub use util::timeouts::UNLIMITED;
+#[cfg(feature = "faults")]
+pub use {
+    api::options::Endpoint,
+    scope::network::{Endpoints, Link, Net, NetFault},
+};
 #[cfg(feature = "faults")]
 pub use {disk::FileLoss, disk::PowerLoss, origin::disk::Disk};

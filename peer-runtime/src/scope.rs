@@ -6,6 +6,8 @@ mod current;
 mod events;
 mod handle;
 mod incidents;
+#[cfg(feature = "faults")]
+pub(crate) mod network;
 mod nodes;
 mod panics;
 mod peers;

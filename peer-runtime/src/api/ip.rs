@@ -36,12 +36,12 @@ pub(crate) fn own() -> IpAddr {
     chosen().unwrap_or(LOOPBACK)
 }
 
-/// The address of a peer whose option `env` changes the variable.
+/// The address of a peer that is in a network, or whose option `env` changes the variable.
 pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> {
     let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
         EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy())
             .map_err(|valid| format!("{VARIABLE} in the option `env` is {text:?}; set it to {valid}")),
         _ => Ok(LOOPBACK),
     });
-    value.transpose()
+    value.or_else(|| Some(Ok(options.endpoint()?.ip()))).transpose()
 }

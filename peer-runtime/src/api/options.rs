@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 mod argument;
+mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
 mod host;
@@ -16,6 +17,7 @@ mod ready;
 mod verify;
 
 pub use argument::{Argument, Displayed};
+pub use endpoint::Endpoint;
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};
@@ -56,6 +58,8 @@ pub struct StartOptions {
     pub(crate) crashes: Option<Crashes>,
     pub(crate) ports: NamedPorts,
     pub(crate) on: Option<Host>,
+    /// `Some(None)` keeps the peer outside the network of its scope.
+    pub(crate) network: Option<Option<Endpoint>>,
     pub(crate) exec: Option<Exec>,
     pub(crate) release: Option<String>,
     pub(crate) program: Option<Exec>,
@@ -138,6 +142,16 @@ impl StartOptions {
     /// See [`Host`] for an example.
     pub fn on(mut self, host: Host) -> Self {
         self.on = Some(host);
+        self
+    }
+
+    /// Starts the peer at this endpoint of a network or, with `None`, outside of any. Default: a new endpoint, if its
+    /// scope has a network. Needs the feature `faults`. OTP has no such option.
+    ///
+    /// See [`Endpoint`] for an example.
+    #[cfg(feature = "faults")]
+    pub fn network(mut self, endpoint: impl Into<Option<Endpoint>>) -> Self {
+        self.network = Some(endpoint.into());
         self
     }
 
@@ -404,6 +418,10 @@ impl StartOptions {
         self.erlang.is_some()
     }
 
+    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+        self.network.flatten()
+    }
+
     pub(crate) fn relays_console(&self) -> bool {
         self.detached != Some(false)
     }
@@ -444,6 +462,7 @@ impl fmt::Display for StartOptions {
             ("longnames", self.longnames.map(|longnames| longnames.to_string())),
             ("host", self.host.as_ref().map(|host| format!("{host:?}"))),
             ("on", self.on.as_ref().map(Host::to_string)),
+            ("network", self.network.map(|at| at.map_or_else(|| "None".to_owned(), |at| at.to_string()))),
             ("exec", self.exec.as_ref().map(Exec::to_string)),
             ("release", self.release.as_ref().map(|release| format!("{release:?}"))),
             ("program", self.program.as_ref().map(Exec::to_string)),

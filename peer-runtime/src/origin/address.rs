@@ -27,11 +27,16 @@ pub(super) fn loopback_hint(peer: &PeerShared) -> Option<String> {
     })
 }
 
-/// The options, in which `Ready::Tcp` has the address of a peer on another host.
+/// The options, in which `Ready::Tcp` has the address of a peer on another host or in a network.
 pub(super) fn for_readiness<'a>(
     options: &'a StartOptions,
     host: Option<&HostConnection>,
 ) -> Result<Cow<'a, StartOptions>, Error> {
+    if let (Some(Ready(ReadyCondition::Tcp(at))), Some(endpoint)) = (&options.ready, options.endpoint())
+        && at.ip() == Ipv4Addr::LOCALHOST
+    {
+        return Ok(Cow::Owned(options.clone().ready(Ready::TcpAt(endpoint.ip(), at.port()))));
+    }
     match (&options.ready, host) {
         (Some(ready @ Ready(ReadyCondition::Tcp(at))), Some(host)) if at.ip() == Ipv4Addr::LOCALHOST => {
             let (host, chosen) = (host.host_address(), ip::of_peer(options).ok().flatten());

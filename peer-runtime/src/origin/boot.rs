@@ -26,6 +26,7 @@ use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
 use crate::disk::Device;
+use crate::net;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
 use crate::process::host::{self, HostConnection, Stay};
@@ -223,6 +224,7 @@ pub(super) async fn begin(
     // An Erlang node has got more flags.
     let command_line =
         if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
+    net::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
     let readiness = Readiness::before(&*address::for_readiness(options, host.as_deref())?).await?;
     let (spawn, disk) = (|request| spawn(request, name, &node, options, host.as_ref()), launch_spec.disk.clone());
     let spawned = match &disk {
@@ -317,6 +319,7 @@ async fn spawn(
 /// The full name of a peer until it has reported its own.
 fn first_name(options: &StartOptions, name: &str) -> String {
     let own = if options.longnames == Some(true) { name::full_host() } else { name::short_host() };
+    let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
     let host = match (&options.host, &options.exec) {
         (Some(host), _) => host.clone(),
         // Behind a prefix it may run anywhere.

@@ -12,9 +12,10 @@ use tokio::task::JoinHandle;
 
 use super::connection::{self, ConnectionContext, ConnectionEvent};
 use super::output::Source;
-use crate::api::options::{Exec, Input, ReadyCondition, StartOptions};
+use crate::api::options::{Endpoint, Exec, Input, ReadyCondition, StartOptions};
 use crate::diag::error::{BootPhase, Error};
 use crate::diag::reason::Reason;
+use crate::net;
 use crate::process::client::Spawned;
 use crate::process::host;
 use crate::process::launch;
@@ -80,7 +81,7 @@ impl Readiness {
         let mut before = None;
         match &ready.0 {
             ReadyCondition::File(path) => before = Stamp::of(&seen_from(options, path)).ok(),
-            ReadyCondition::Tcp(at) if connect(*at).await.is_ok() => {
+            ReadyCondition::Tcp(at) if connect(options.endpoint(), *at).await.is_ok() => {
                 let problem = format!("another process already listens on {at}");
                 return Err(
                     Error::option("ready", &ready, problem).hint("stop that process, or give the program a free port")
@@ -185,13 +186,16 @@ impl Readiness {
             ReadyCondition::Tcp(at) => {
                 let connected = tokio::select! {
                     () = io_thread::is_set(&mut ending) => None,
-                    connected = connect(*at) => Some(connected),
+                    connected = connect(options.endpoint(), *at) => Some(connected),
                 };
                 match connected {
                     None => Look::Ended,
                     Some(Ok(())) => Look::Ready,
                     Some(Err(error)) => {
-                        self.check_ipv6(*at).await;
+                        match options.endpoint() {
+                            Some(endpoint) => self.check_loopback(endpoint, at.port()).await,
+                            None => self.check_ipv6(*at).await,
+                        }
                         Look::NotYet(format!("the last attempt to connect: {error}"))
                     }
                 }
@@ -217,15 +221,29 @@ impl Readiness {
     /// Notes a listener on `::1`, where a server that binds `localhost` often is.
     async fn check_ipv6(&self, at: SocketAddr) {
         let (port, is_known) = (at.port(), self.found.lock().advice.is_some());
-        if !is_known && at.ip() == Ipv4Addr::LOCALHOST && connect((Ipv6Addr::LOCALHOST, port).into()).await.is_ok() {
+        if !is_known
+            && at.ip() == Ipv4Addr::LOCALHOST
+            && connect(None, (Ipv6Addr::LOCALHOST, port).into()).await.is_ok()
+        {
             let advice = format!("[::1]:{port} has a listener: write `Ready::TcpAt(Ipv6Addr::LOCALHOST, {port})`");
+            self.found.lock().advice = Some(advice);
+        }
+    }
+
+    /// Notes a listener that nothing else in a network reaches.
+    async fn check_loopback(&self, endpoint: Endpoint, port: u16) {
+        let is_known = self.found.lock().advice.is_some();
+        if !is_known && connect(Some(endpoint), (Ipv4Addr::LOCALHOST, port).into()).await.is_ok() {
+            let advice = format!("it listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}");
             self.found.lock().advice = Some(advice);
         }
     }
 
     async fn spawn(&self, context: &ConnectionContext, probe: &Exec) -> io::Result<Spawned> {
         let options = &context.shared.options;
-        host::spawn_beside(options, launch::beside(probe, options)).await
+        let mut request = launch::beside(probe, options);
+        net::enter(options, &mut request).await.map_err(io::Error::other)?;
+        host::spawn_beside(options, request).await
     }
 
     pub(super) fn phase(&self) -> BootPhase {

@@ -45,6 +45,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
         current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
         output: Output::Separate,
         intercept: None,
+        namespaces: Vec::new(),
     };
     let failed = |what: String| {
         let program = program.to_string_lossy();

@@ -13,6 +13,9 @@ mod last_words;
 mod leases;
 mod libraries;
 mod machine;
+mod namespaces;
+#[cfg(feature = "faults")]
+pub(crate) mod network;
 mod orphans;
 mod own_process;
 mod ports;

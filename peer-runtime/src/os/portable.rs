@@ -3,6 +3,8 @@
 mod absent;
 mod handle;
 mod leases;
+#[cfg(feature = "faults")]
+pub(crate) mod network;
 mod orphans;
 mod own_process;
 mod spawn;

@@ -73,7 +73,7 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         _ => Output::Inherited,
     };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None })
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
 /// The process to spawn for a command beside the peer of `options`, with the peer's environment and directory.
@@ -86,6 +86,7 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
         current_dir: options.current_dir.clone(),
         output: Output::Console,
         intercept: None,
+        namespaces: Vec::new(),
     }
 }
 

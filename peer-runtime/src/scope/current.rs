@@ -66,7 +66,7 @@ fn no_scope(operation: impl Into<String>) -> Error {
     Error::new(ErrorKind::NoScope, operation, what).hint(ENTER)
 }
 
-fn checked(operation: &str) -> Result<Scope, Error> {
+pub(super) fn checked(operation: &str) -> Result<Scope, Error> {
     let scope = scope().ok_or_else(|| no_scope(operation))?;
     scope.check(operation)?;
     Ok(scope)

@@ -22,6 +22,7 @@ use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
 use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
+use crate::net::ScopeNetwork;
 use crate::node;
 use crate::origin::{self, How, Peer, Snapshot, Start};
 use crate::process::host::Stay;
@@ -82,6 +83,7 @@ pub(super) struct Shared {
     comments: Mutex<BoundedLog<String>>,
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
+    network: ScopeNetwork,
     panics: Panics,
     pub(super) resources: Arc<Resources>,
 }
@@ -121,6 +123,7 @@ impl Scope {
             listener,
             leaks: Mutex::default(),
             incidents: Incidents::default(),
+            network: ScopeNetwork::inside(outer.last().map(Self::network)),
             outer,
             comments: Mutex::new(BoundedLog::new(COMMENTS)),
             bands: Mutex::new(BoundedLog::new(BANDS)),
@@ -148,8 +151,8 @@ impl Scope {
         self.0.listener.is_some()
     }
 
-    pub(super) fn start(&self, options: StartOptions, linked: bool) -> Start {
-        if let Err(error) = self.check("starting a peer") {
+    pub(super) fn start(&self, mut options: StartOptions, linked: bool) -> Start {
+        if let Err(error) = self.check("starting a peer").and_then(|()| self.network().place(&mut options)) {
             return Start::failed(error);
         }
         origin::start(options, Arc::new(self.clone()), linked)
@@ -179,6 +182,19 @@ impl Scope {
             peer.at_barriers(waits)
         };
         self.0.peers.snapshots().into_iter().map(with_waits).collect()
+    }
+
+    pub(crate) fn network(&self) -> &ScopeNetwork {
+        &self.0.network
+    }
+
+    /// Returns a function that ends the test, or prints a note in a program.
+    pub(crate) fn on_network_lost(&self) -> impl FnOnce(String) + Send + use<> {
+        let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
+        move |report| match listener {
+            Some(listener) => listener(report),
+            None => console.note("", &report),
+        }
     }
 
     pub(crate) fn barriers(&self) -> &Arc<Barriers> {
@@ -326,6 +342,7 @@ impl Scope {
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
         self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
+        self.network().heal_at_end().await;
         let longest = linked.iter().map(|peer| peer.shared().grace()).filter(|grace| *grace != UNLIMITED).max();
         let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
         for peer in &linked {
@@ -351,6 +368,7 @@ impl Scope {
         }
         let down = self.0.peers.all().into_iter().filter(|peer| matches!(peer.shared().state(), PeerState::Down(_)));
         leave_hosts(down).await;
+        self.network().end();
         self.0.resources.ports.give_back();
         self.0.console.flush();
     }

@@ -9,8 +9,15 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// The variables that are either on or off.
-const SWITCHES: &[&str] =
-    &["PEER_BOOT_DEBUG", "PEER_DUMP_CORES", "PEER_FAIL_ON_SKIP", "PEER_KEEP_DIRS", "PEER_OTP", "PEER_TRACE"];
+const SWITCHES: &[&str] = &[
+    "PEER_BOOT_DEBUG",
+    "PEER_DUMP_CORES",
+    "PEER_FAIL_ON_SKIP",
+    "PEER_KEEP_DIRS",
+    "PEER_NET_FILTER",
+    "PEER_OTP",
+    "PEER_TRACE",
+];
 
 /// The trimmed value of a variable, unless it is unset or empty.
 pub(crate) fn text(name: &str) -> Option<String> {

@@ -9,6 +9,7 @@ pub mod dumps;
 pub mod installed;
 mod late;
 mod lifeline;
+pub mod network;
 mod peers;
 mod process;
 pub mod runs;

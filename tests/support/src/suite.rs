@@ -8,7 +8,9 @@ use std::sync::OnceLock;
 use crate::process::{command, root, run, without_harness};
 
 /// The targets below `tests/suites/`.
-const SUITES: [&str; 12] = [
+const SUITES: [&str; 14] = [
+    "suite_network",
+    "suite_network_stock",
     "suite_main",
     "suite_main_stock",
     "suite_ranks",

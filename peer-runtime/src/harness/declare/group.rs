@@ -59,6 +59,8 @@ pub struct Group {
     pub timetrap: Option<Duration>,
     /// How many nodes its init starts, for the budget.
     pub weight: Option<u32>,
+    /// Whether its hooks and tests share a network.
+    pub network: bool,
 }
 
 impl Group {
@@ -72,6 +74,7 @@ impl Group {
         repeat: Repeat::ONCE,
         timetrap: None,
         weight: None,
+        network: false,
     };
 
     /// The target as a whole.

@@ -28,6 +28,8 @@ pub enum Requirement {
     Rank,
     /// The status of the test.
     Status,
+    /// The network of the test or of a group.
+    Network,
     /// A fixture of this type.
     Fixture(Kind),
 }
@@ -71,6 +73,15 @@ impl FromInputs<'_> for Nodes {
     }
 }
 
+#[cfg(feature = "faults")]
+impl FromInputs<'_> for crate::scope::network::Net {
+    const REQUIRES: Requirement = Requirement::Network;
+
+    fn from_inputs(_: &Inputs) -> Self {
+        Self::current().expect("a function that takes a network runs in a scope that has one")
+    }
+}
+
 impl FromInputs<'_> for Rank {
     const REQUIRES: Requirement = Requirement::Rank;
 
@@ -104,7 +115,7 @@ impl Requirement {
             (Self::Nodes, Role::Test { has_nodes: true })
             | (Self::Rank, Role::Everywhere)
             | (Self::Status, Role::Hook(Moment::EndPerTestcase))
-            | (Self::Fixture(_), Role::Test { .. } | Role::Hook(_)) => {}
+            | (Self::Fixture(_) | Self::Network, Role::Test { .. } | Role::Hook(_)) => {}
             (Self::Nodes, Role::Test { .. }) => {
                 panic!("a test that takes `Nodes` needs `nodes = N`: write `#[peer_test(nodes = 4)]`")
             }
@@ -139,7 +150,7 @@ impl Requirement {
     pub(crate) fn fixture(self) -> Option<Kind> {
         match self {
             Self::Fixture(kind) => Some(kind),
-            Self::Nodes | Self::Rank | Self::Status => None,
+            Self::Nodes | Self::Rank | Self::Status | Self::Network => None,
         }
     }
 }

@@ -1,10 +1,12 @@
 //! A node of a test before its start.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use crate::api::options::NamedPorts;
+use crate::api::ip;
+use crate::api::options::{Endpoint, NamedPorts};
 use crate::diag::error::Error;
-use crate::scope;
+use crate::scope::{self, Scope};
 
 /// A node of a `#[peer_test]` before its start. A start option that is a closure receives it.
 ///
@@ -25,14 +27,17 @@ pub struct Member {
     rank: usize,
     /// The ports of all nodes, by rank.
     ports: Arc<[NamedPorts]>,
+    /// Their endpoints, if the test has a network.
+    endpoints: Arc<[Option<Endpoint>]>,
 }
 
 impl Member {
-    /// Plans `count` nodes, and leases their ports for the current scope.
-    pub(crate) fn plan(count: u32, ports: &[&str]) -> Result<Vec<Self>, Error> {
+    /// Plans `count` nodes, and leases their ports and addresses for the current scope.
+    pub(crate) fn plan(count: u32, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
         let of_one = |_| ports.iter().map(lease).collect::<Result<_, Error>>().map(NamedPorts);
-        Ok(Self { rank: 0, ports: (0..count).map(of_one).collect::<Result<_, _>>()? }.all().collect())
+        let endpoints = (0..count).map(|_| scope.network().reserve()).collect::<Result<_, _>>()?;
+        Ok(Self { rank: 0, endpoints, ports: (0..count).map(of_one).collect::<Result<_, _>>()? }.all().collect())
     }
 
     /// Returns its index in [`Nodes`](crate::Nodes), from 0.
@@ -49,9 +54,24 @@ impl Member {
         self.ports().get(name)
     }
 
+    /// Returns its address in the test's `network`, or else that of this machine. A node on another host has no address
+    /// before its start: use [`Peer::ip`](crate::Peer::ip) there.
+    pub fn ip(&self) -> IpAddr {
+        self.endpoint().map_or_else(ip::own, |endpoint| endpoint.ip())
+    }
+
+    /// Returns its [`ip`](Self::ip) with this port.
+    pub fn addr(&self, port: u16) -> SocketAddr {
+        (self.ip(), port).into()
+    }
+
     /// Returns all nodes of the test by rank, this one included.
     pub fn all(&self) -> impl Iterator<Item = Self> {
-        (0..self.ports.len()).map(|rank| Self { rank, ports: Arc::clone(&self.ports) })
+        (0..self.ports.len()).map(|rank| Self { rank, ..self.clone() })
+    }
+
+    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+        self.endpoints[self.rank]
     }
 
     pub(crate) fn ports(&self) -> &NamedPorts {

@@ -110,6 +110,8 @@ pub struct Test {
     pub disks: bool,
     /// Whether it can fill these disks.
     pub fillable: bool,
+    /// Whether it has a network of its own.
+    pub network: bool,
     /// Its body.
     pub body: Body,
 }
@@ -142,6 +144,7 @@ impl Test {
         own_dirs: false,
         disks: false,
         fillable: false,
+        network: false,
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
 

@@ -7,6 +7,7 @@ use super::first_cause::FirstCause;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
+use crate::net::NetworkReport;
 use crate::scope::{Attachment, Line, Scope};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
@@ -33,6 +34,8 @@ pub(crate) struct AttemptOutcome {
     pub(crate) lost_skip: Option<String>,
     /// When the body failed.
     pub(crate) failed_at: Option<Instant>,
+    /// Whether the comments and the attachments have the traffic of its network.
+    pub(crate) has_network_report: bool,
     /// Further files for the bundle.
     pub(crate) attachments: Vec<Attachment>,
     /// The files of the nodes, as they were at the failure.
@@ -43,6 +46,7 @@ pub(crate) struct AttemptOutcome {
 impl AttemptOutcome {
     /// Copies the files of the nodes for the bundle. Only the first call counts.
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
+        self.keep_traffic(scope);
         self.attachments = scope.attachments();
         #[cfg(feature = "harness")]
         if self.files.is_none()
@@ -53,6 +57,17 @@ impl AttemptOutcome {
             let groups = scope.outer().iter().filter_map(Scope::directory);
             self.files = Some(crate::harness::bundle::Files::copy(scope.directory(), groups, &nodes));
         }
+    }
+
+    fn keep_traffic(&mut self, scope: &Scope) {
+        if self.has_network_report || self.problem.as_ref().is_some_and(Problem::is_skip) {
+            return;
+        }
+        // The loss of the switch is reported by itself.
+        let NetworkReport { notes, traffic, files } = scope.network().report(true).unwrap_or_default();
+        self.has_network_report = true;
+        self.comments.extend(notes.into_iter().chain(traffic));
+        files.into_iter().for_each(|(name, content)| scope.attach(name, content));
     }
 
     /// Finds the first cause of the problem, from the peers and the output. Weaker evidence becomes comments.

@@ -10,7 +10,30 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     let mut problems = Vec::new();
     check_places(&mut problems);
     check_branch(suite, &[], &[], &mut problems);
+    check_networks(suite, &mut problems);
     problems
+}
+
+/// Rejects functions that take a `Net` and would get none.
+fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
+    if branch.group.network {
+        return;
+    }
+    let missing = |path: String, place: SourceLocation, requires: &[Requirement], attribute: &str| {
+        let takes_one = requires.iter().any(|required| matches!(required, Requirement::Network));
+        takes_one.then(|| format!("`{path}` ({place}) takes a `Net`, but has none: add `network` to {attribute}"))
+    };
+    for hook in [branch.init, branch.end, branch.init_case, branch.end_case].into_iter().flatten() {
+        let attribute = if branch.name().is_empty() { "`peer::main!`" } else { "its `#[peer_group]`" };
+        problems.extend(missing(hook.path(), hook.place, hook.requires, attribute));
+    }
+    for item in &branch.items {
+        match item {
+            Item::Test(test) if test.network => {}
+            Item::Test(test) => problems.extend(missing(test.path(), test.place, test.requires, "its `#[peer_test]`")),
+            Item::Group(inner) => check_networks(inner, problems),
+        }
+    }
 }
 
 /// Rejects hooks that are in no group, and two hooks for one moment.

@@ -27,6 +27,8 @@ pub(super) struct Surroundings {
     pub(super) limit: Duration,
     /// The scopes of the suite and the groups. The test may use their peers.
     pub(super) outer: Vec<Scope>,
+    /// A group has the argument `network`, and no scope that could own one.
+    pub(super) needs_network: bool,
 }
 
 /// The hooks that a group runs around each test.
@@ -57,7 +59,8 @@ pub(super) fn run(
     (cancel, sink): (&Cancel, &EventSink),
     on_start: impl FnOnce(&Scope),
 ) -> AttemptOutcome {
-    let mut worker = Worker::new(&test.path(), test.runtime(), show, cancel, &around.outer);
+    let needs_network = test.network || around.needs_network;
+    let mut worker = Worker::new(&test.path(), test.runtime(), show, cancel, &around.outer, needs_network);
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
     on_start(&scope);
@@ -79,6 +82,7 @@ pub(super) fn run(
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
+    judge_network(test, &mut teardown.outcome, &scope, sink);
     let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
     teardown.worker.end_scope(why);
     let mut outcome = teardown.join(timeouts::now());
@@ -247,6 +251,21 @@ impl Teardown<'_> {
             outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
         }
         outcome
+    }
+}
+
+/// Fails a test whose network has lost its switch. Adds the notes of the network to a test that passes.
+fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
+    match scope.network().report(false) {
+        Ok(_) if outcome.has_network_report || !passes(test, outcome.problem.as_ref()) => {}
+        Ok(report) => {
+            report.notes.iter().for_each(|note| sink.note(&test.path(), Note::Problem(note.clone())));
+            outcome.comments.extend(report.notes);
+        }
+        Err(error) => {
+            let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
+            outcome.comments.extend(consequence.map(|problem| problem.to_string()));
+        }
     }
 }
 

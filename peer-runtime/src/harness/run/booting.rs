@@ -61,6 +61,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
     let start = |member: &Member| {
         let mut options = common.clone();
         options.ports = member.ports().clone();
+        options.network = member.endpoint().map(Some);
         if let Some(configure) = test.member_options {
             options = configure(options, member).map_err(|failure| Problem::Returned(BodyError::of(failure)))?;
         }
@@ -72,7 +73,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         advance(&mut boot, &mut Context::from_waker(Waker::noop()));
         Ok(boot)
     };
-    Member::plan(test.nodes, test.ports).map_err(Problem::Boot)?.iter().map(start).collect()
+    Member::plan(test.nodes, test.ports, scope).map_err(Problem::Boot)?.iter().map(start).collect()
 }
 
 /// Polls a boot, and keeps its result for the next poll.

@@ -21,9 +21,9 @@ pub(super) struct GroupScope {
 }
 
 impl GroupScope {
-    pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope]) -> Self {
+    pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
         let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
-        let worker = Worker::new(name, spec, show, cancel, outer);
+        let worker = Worker::new(name, spec, show, cancel, outer, needs_network);
         // Several tests may share these nodes, so their barriers do not wait for any test.
         worker.scope().barriers().restrict_to_nodes();
         Self { worker, has_reported_directory: false }

@@ -128,6 +128,7 @@ impl Scheduler<'_> {
         if let Some(limit) = group.timetrap {
             context.surroundings.limit = self.limit(limit);
         }
+        context.surroundings.needs_network |= group.network;
         for round in 1..=group.repeat.rounds {
             if group.repeat.rounds > 1 {
                 context.round = Some((round, group.repeat.rounds));
@@ -167,8 +168,10 @@ impl Scheduler<'_> {
             return Tally::default();
         }
         let name = if branch.name().is_empty() { "suite" } else { branch.name() };
-        let mut scope = GroupScope::new(name, self.show(owner), self.cancel, &context.surroundings.outer);
         let mut context = context.clone();
+        let needs_network = std::mem::take(&mut context.surroundings.needs_network);
+        let mut scope =
+            GroupScope::new(name, self.show(owner), self.cancel, &context.surroundings.outer, needs_network);
         if let Some(init) = branch.init {
             match self.hook(init, &mut scope, &context) {
                 Ok(fixtures) => context.surroundings.fixtures = fixtures,

@@ -104,7 +104,14 @@ pub(super) struct Worker {
 impl Worker {
     /// Creates a worker with its own scope, inside those of its groups. `show` receives the output live. Without it the
     /// scope keeps the output.
-    pub(super) fn new(name: &str, spec: RuntimeSpec, show: Option<Show>, cancel: &Cancel, outer: &[Scope]) -> Self {
+    pub(super) fn new(
+        name: &str,
+        spec: RuntimeSpec,
+        show: Option<Show>,
+        cancel: &Cancel,
+        outer: &[Scope],
+        needs_network: bool,
+    ) -> Self {
         let (events, inbox) = mpsc::channel();
         let has_crashed = Arc::new(AtomicBool::new(false));
         let listener = {
@@ -115,6 +122,9 @@ impl Worker {
             }
         };
         let scope = Scope::of_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
+        if needs_network {
+            threads::block_on(scope.network().require(scope.on_network_lost()));
+        }
         Self { has_crashed, ..Self::within(name, spec, scope, (events, inbox), cancel) }
     }
 
@@ -357,7 +367,9 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     // Dropped before `_release` reports the end of the thread: from then on, sending a task fails.
     let queue = tasks;
     let own = scope.clone();
-    match spec.build(move || own.enter_for_good()) {
+    // First, so that the threads of the runtime inherit it.
+    let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
+    match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
             while let Ok(Task { number, job, stop, look, is_last, should_panic }) = queue.recv() {
                 let mut stopped = false;
@@ -444,7 +456,7 @@ mod tests {
     #[test]
     fn a_job_that_cannot_run_is_leaked() {
         let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
-        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[]);
+        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], false);
         assert!(worker.run(Duration::MAX, Purpose::OnlyWork, Box::new(|| Box::pin(async { Ok(None) }))).is_ok());
         while !worker.released {
             let event = worker.inbox.recv().expect("its thread ends");

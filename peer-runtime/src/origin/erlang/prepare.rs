@@ -22,6 +22,10 @@ pub(in crate::origin) async fn prepare(
     let is_here = launch::erlang::launcher(options).is_none();
     let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
     let is_distributed = is_control || cookie.is_some() || erlang.is_some_and(|erlang| erlang.is_distributed);
+    if options.endpoint().is_some() && (is_distributed || erlang.is_some_and(|erlang| erlang.cluster.is_some())) {
+        return Err(Error::bad_option("a peer in a `network` cannot join the Erlang cluster of its origin".to_owned())
+            .hint("start `erl -sname NAME` as a `program`, or add the option `network: None`"));
+    }
     let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
     let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
         None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),

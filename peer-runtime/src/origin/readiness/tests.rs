@@ -25,7 +25,7 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
     io_thread::spawn(async move {
         // More attempts than there are source ports.
         for _ in 0..60_000 {
-            match connect(at).await {
+            match connect(None, at).await {
                 Err(error) if !error.contains("nothing listens") => {}
                 found => return done.send(found).unwrap(),
             }

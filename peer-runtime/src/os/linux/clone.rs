@@ -9,6 +9,7 @@ use std::ptr;
 use std::sync::OnceLock;
 
 use super::interception::Interception;
+use super::namespaces::Joining;
 use super::signals::SignalFd;
 use crate::os::unix::{SpawnPlan, Step};
 
@@ -26,6 +27,7 @@ struct Shared<'a> {
     plan: &'a SpawnPlan<'a>,
     args: Vec<*const c_char>,
     env: Vec<*const c_char>,
+    joining: Option<Joining>,
     parent: libc::pid_t,
     /// The highest open descriptor if the kernel cannot close them all at once, and 0 if it can.
     highest: RawFd,
@@ -40,6 +42,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
         plan,
         args: pointers(plan.args),
         env: pointers(plan.env),
+        joining: Joining::open(plan.namespaces, plan.directory).map_err(|error| (Step::Network, error))?,
         // SAFETY: it always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
@@ -84,6 +87,8 @@ extern "C" fn child(shared: *mut c_void) -> c_int {
 /// Runs in the child: must not allocate, lock or unwind.
 fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
     let plan = shared.plan;
+    let is_in_directory =
+        shared.joining.as_ref().map_or(Ok(false), Joining::join).map_err(|errno| (Step::Network, errno))?;
     // SAFETY: system calls, with descriptors and memory of the waiting parent. Each result that can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
@@ -101,7 +106,7 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
                 return Err((Step::Fork, errno()));
             }
         }
-        if libc::fchdir(plan.directory.as_raw_fd()) != 0 && plan.directory_matters {
+        if !is_in_directory && libc::fchdir(plan.directory.as_raw_fd()) != 0 && plan.directory_matters {
             return Err((Step::Directory, errno()));
         }
         let mut limit: libc::rlimit = std::mem::zeroed();

@@ -37,10 +37,6 @@ impl Rule {
         Self { call, condition: None }
     }
 
-    pub(crate) const fn equal(call: c_long, argument: usize, value: u32) -> Self {
-        Self { call, condition: Some((argument, BPF_JEQ, value)) }
-    }
-
     pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
         Self { call, condition: Some((argument, BPF_JSET, mask)) }
     }
@@ -199,6 +195,25 @@ impl Listener {
             self.answer(notification, Answer::Error(errno));
         }
         added.is_ok()
+    }
+
+    /// Makes the descriptor `number` of a caller that still waits a copy of `fd`. Needs Linux 5.9.
+    pub(crate) fn replace_descriptor(
+        &self,
+        call: &Notification,
+        number: RawFd,
+        fd: impl AsFd,
+        cloexec: bool,
+    ) -> io::Result<()> {
+        let mut request = libc::seccomp_notif_addfd {
+            id: call.id,
+            flags: libc::SECCOMP_ADDFD_FLAG_SETFD as u32,
+            srcfd: fd.as_fd().as_raw_fd().unsigned_abs(),
+            newfd: number.unsigned_abs(),
+            newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
+        };
+        // SAFETY: the type of the request.
+        Ok(unsafe { self.control(ADD_DESCRIPTOR, &mut request) }?)
     }
 
     /// # Safety

@@ -20,6 +20,9 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
+    /// The paths of the namespaces that it joins.
+    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
+    pub(crate) namespaces: &'a [String],
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the origin refuses disks there"))]
     pub(crate) intercept: Option<&'a Intercept>,
 }
@@ -32,6 +35,7 @@ pub(crate) enum Step {
     Directory,
     Execute,
     Intercept,
+    Network,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::net::UnixStream;
 
 use super::request::{Output, SpawnRequest, not_entered};
 use crate::os;
@@ -24,7 +25,10 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
             if name::is_short(&error) { error } else { not_entered(&error) }
         })?,
     };
-    let (stdin_read, stdin) = pipe()?;
+    let (stdin_read, stdin) = match request.output {
+        Output::Duplex => UnixStream::pair().map(|(theirs, ours)| (theirs.into(), ours.into()))?,
+        _ => pipe()?,
+    };
     let (mut frames, mut console) = (None, None);
     let (out, err) = match request.output {
         Output::Inherited => (copy(rustix::stdio::stdout())?, copy(rustix::stdio::stderr())?),
@@ -35,7 +39,7 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
             console = Some(read);
             (out, err)
         }
-        Output::Console => {
+        Output::Console | Output::Duplex => {
             let (read, out) = pipe()?;
             console = Some(read);
             let err = out.try_clone()?;

@@ -23,6 +23,8 @@ pub(crate) enum Output {
     Console,
     /// The origin's own standard output and standard error.
     Inherited,
+    /// Like `Console`. The process answers on its standard input, which is a socket.
+    Duplex,
 }
 
 #[derive(Clone, Debug)]
@@ -33,6 +35,8 @@ pub(crate) struct SpawnRequest {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) output: Output,
+    /// The paths of the namespaces that it joins.
+    pub(crate) namespaces: Vec<String>,
     pub(crate) intercept: Option<Intercept>,
 }
 
@@ -84,6 +88,7 @@ impl SpawnRequest {
             directory_matters: self.current_dir.is_some(),
             is_guard: false,
             is_held: false,
+            namespaces: self.namespaces.clone(),
             intercept: self.intercept.clone(),
         }
     }
@@ -98,6 +103,7 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
             io::ErrorKind::ResourceBusy,
             format!("the kernel refuses the seccomp listener of `disk`: {error}"),
         ),
+        Step::Network => io::Error::new(io::ErrorKind::NotConnected, format!("cannot join its network: {error}")),
         Step::Directory => not_entered(&error),
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
     let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, intercept: None })
+    Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
 /// One word for a shell. The spawn refuses a NUL byte.

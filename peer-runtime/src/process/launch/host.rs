@@ -114,7 +114,16 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     };
     let mut args = parts.concat();
     let program = args.remove(0).into();
-    SpawnRequest { program, arg0: None, args, env, current_dir: None, output: Output::Separate, intercept: None }
+    SpawnRequest {
+        program,
+        arg0: None,
+        args,
+        env,
+        current_dir: None,
+        output: Output::Separate,
+        intercept: None,
+        namespaces: Vec::new(),
+    }
 }
 
 /// The script that starts the relay on a host, as one line.

@@ -75,6 +75,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         || options.exec.is_some()
         || options.program.is_some()
         || options.detached == Some(false)
+        || options.endpoint().is_some()
         || options.is_erlang()
         || options.connection.is_distribution();
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);

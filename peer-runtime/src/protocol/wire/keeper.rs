@@ -61,6 +61,8 @@ pub(crate) struct Spawn {
     pub(crate) is_guard: bool,
     /// The keeper stops the process at once. The origin begins to trace it, and then continues it.
     pub(crate) is_held: bool,
+    /// The paths of the namespaces that it joins.
+    pub(crate) namespaces: Vec<String>,
     pub(crate) intercept: Option<Intercept>,
 }
 

@@ -264,7 +264,7 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     let env = env.into_iter().map(|(name, value)| (name, EnvValue::from(value))).collect();
     let output = if has_frames { Output::Separate } else { Output::Console };
     let (program, current_dir) = (program.into(), current_dir.map(Into::into));
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None })
+    Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
 fn failure(error: &io::Error) -> FarSpawnFailure {

@@ -1,0 +1,60 @@
+//! The place of a peer in a test network.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+/// A machine in a [`Net`](crate::Net): an address, a host name, and ports of its own. Several peers can share one.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// #[peer_test(network)]
+/// async fn knows_the_address_before_the_start(net: peer::Net) -> peer::Result {
+///     let endpoint = net.reserve()?;
+///     let db = ct_peer!({ program: "mydb", network: endpoint, args: ["--listen", endpoint.addr(7000)] }).await?;
+///     assert_eq!(db.ip(), endpoint.ip());
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Endpoint {
+    /// The number of its network, which no other network of this process has.
+    pub(crate) network: u32,
+    pub(crate) ip: Ipv4Addr,
+}
+
+impl Endpoint {
+    /// The host number of the test itself. Nodes have the numbers below it, from 1.
+    pub(crate) const CLIENT: u8 = 254;
+
+    /// Returns its IP address.
+    pub fn ip(&self) -> IpAddr {
+        self.ip.into()
+    }
+
+    /// Returns its IP address with this port.
+    pub fn addr(&self, port: u16) -> SocketAddr {
+        (self.ip, port).into()
+    }
+
+    /// Returns its host name: `n1`, `n2` and so on. Peers in the network resolve it; the test does not.
+    pub fn host_name(&self) -> String {
+        Self::name_of(self.host())
+    }
+
+    /// Its host number, the last byte of its address.
+    pub(crate) fn host(self) -> u8 {
+        self.ip.octets()[3]
+    }
+
+    pub(crate) fn name_of(host: u8) -> String {
+        if host == Self::CLIENT { "test".to_owned() } else { format!("n{host}") }
+    }
+}
+
+/// Shows its IP address.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.ip.fmt(f)
+    }
+}

@@ -1,0 +1,14 @@
+//! Test networks. Each peer has namespaces of its own, and a *switch* process forwards, drops and delays their frames.
+//! Without the feature `faults`, there are none.
+
+#[cfg(not(feature = "faults"))]
+mod none;
+mod report;
+#[cfg(feature = "faults")]
+pub(crate) mod switched;
+
+#[cfg(not(feature = "faults"))]
+pub(crate) use none::{ScopeNetwork, connect_from, enter, serve_if_asked};
+pub(crate) use report::NetworkReport;
+#[cfg(feature = "faults")]
+pub(crate) use switched::{ScopeNetwork, connect_from, enter, serve_if_asked};

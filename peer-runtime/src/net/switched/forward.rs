@@ -1,0 +1,47 @@
+//! Forwards a loopback port of this machine into a network.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{AbortHandle, JoinSet};
+
+use super::joining::connect_from;
+use crate::api::options::Endpoint;
+use crate::util::io_thread;
+
+/// Returns the loopback address, and the task that serves it.
+pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
+    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    listener.set_nonblocking(true)?;
+    let _runtime = io_thread::handle().enter();
+    let (address, listener) = (listener.local_addr()?, TcpListener::from_std(listener)?);
+    let task = io_thread::spawn(async move {
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => match accepted {
+                    Ok((client, _)) => drop(connections.spawn(relay(client, from, to))),
+                    // This process lacks descriptors. Later clients are refused.
+                    Err(_) => return,
+                },
+                Some(_) = connections.join_next() => {}
+            }
+        }
+    });
+    Ok((address, task.abort_handle()))
+}
+
+async fn relay(mut client: TcpStream, from: Endpoint, to: SocketAddr) {
+    let relayed = async {
+        let mut server = connect_from(Some(from), to).await?;
+        server.set_nodelay(true).and(client.set_nodelay(true))?;
+        tokio::io::copy_bidirectional(&mut client, &mut server).await
+    };
+    if relayed.await.is_err() {
+        // Passes the error on as a reset. Fails if the client has gone.
+        let _ = SockRef::from(&client).set_linger(Some(Duration::ZERO));
+    }
+}

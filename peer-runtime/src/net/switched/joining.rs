@@ -1,0 +1,59 @@
+//! Puts processes and connections of the origin into a network.
+
+use std::io;
+use std::net::SocketAddr;
+
+use socket2::{Domain, Type};
+use tokio::net::{TcpSocket, TcpStream};
+
+use super::network::{Network, unblocked};
+use crate::api::ip;
+use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartOptions};
+use crate::diag::error::{Error, ErrorKind};
+use crate::process::client::SpawnRequest;
+
+const OUTSIDE: &str = "add the option `network: None` to start this peer outside the network";
+
+/// Refuses the options that a peer in a network cannot have.
+pub(super) fn verify(options: &StartOptions) -> Result<(), Error> {
+    let elsewhere = "a peer in a `network` runs on this machine";
+    if let Some(host) = options.on.as_ref().filter(|host| host.launcher != Launcher::Here) {
+        return Err(Error::option("on", host, elsewhere).hint(OUTSIDE));
+    }
+    for (option, command) in [("exec", &options.exec), ("program", &options.program)] {
+        if let Some(launcher) = command.as_ref().and_then(Exec::launcher) {
+            return Err(Error::option(option, launcher, elsewhere).hint(OUTSIDE));
+        }
+    }
+    if options.connection != Connection::StandardIo {
+        let problem = "a peer in a `network` is controlled over standard I/O, which no fault touches";
+        return Err(
+            Error::option("connection", format!("{:?}", options.connection), problem).hint("remove this option")
+        );
+    }
+    if options.env.iter().any(|(name, _)| name == ip::VARIABLE) {
+        return Err(Error::option("env", ip::VARIABLE, "the `network` sets the address").hint("remove this variable"));
+    }
+    Ok(())
+}
+
+/// Makes a process start at the endpoint of a peer, if the peer has one.
+pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) -> Result<(), Error> {
+    let Some(endpoint) = options.endpoint() else { return Ok(()) };
+    let network = Network::of(endpoint).ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
+    let name = options.name.clone();
+    let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
+    request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, "starting a peer", error.to_string()))?;
+    request.env.push((ip::VARIABLE.into(), EnvValue::Set(endpoint.to_string().into())));
+    Ok(())
+}
+
+/// Connects from an endpoint, or else from this machine. Call it on the I/O thread.
+pub(crate) async fn connect_from(endpoint: Option<Endpoint>, to: SocketAddr) -> io::Result<TcpStream> {
+    let Some(endpoint) = endpoint else { return TcpStream::connect(to).await };
+    let network = Network::of(endpoint).ok_or(io::ErrorKind::NetworkUnreachable)?;
+    let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
+    let socket = std::net::TcpStream::from(unblocked(move || network.socket(endpoint.host(), arguments)).await?);
+    socket.set_nonblocking(true)?;
+    TcpSocket::from_std_stream(socket).connect(to).await
+}

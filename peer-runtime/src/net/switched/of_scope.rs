@@ -1,0 +1,101 @@
+//! The network of a scope, if it has one.
+
+use std::sync::Arc;
+
+use super::joining;
+use super::network::Network;
+use super::session::Session;
+use crate::api::options::{Endpoint, StartOptions};
+use crate::diag::error::{Error, ErrorKind};
+use crate::net::report::NetworkReport;
+use crate::os;
+use crate::util::mutex::Mutex;
+use crate::util::setting;
+
+/// Turns the seccomp filter off.
+const FILTER: &str = "PEER_NET_FILTER";
+
+/// An error stands for a network that the scope requires, and could not get.
+#[derive(Default)]
+pub(crate) struct ScopeNetwork(Mutex<Option<Result<Arc<Session>, Error>>>);
+
+impl ScopeNetwork {
+    /// Shares the network of the scope around this one.
+    pub(crate) fn inside(outer: Option<&Self>) -> Self {
+        let outer = outer.and_then(|outer| outer.0.lock().clone());
+        Self(Mutex::new(outer.map(|session| session.map(|session| session.inner()))))
+    }
+
+    /// Starts a network of its own. If that fails, so does everything in the scope.
+    pub(crate) async fn require(&self, on_lost: impl FnOnce(String) + Send + 'static) {
+        let started = Network::start(on_lost).await;
+        *self.0.lock() = Some(started.map(Session::owning));
+    }
+
+    /// Starts a network for a scope that is running. If that fails, nothing changes.
+    pub(crate) async fn create(&self, on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Session>, Error> {
+        let session = Session::owning(Network::start(on_lost).await?);
+        let mut own = self.0.lock();
+        let ready = match *own {
+            None => install_filter(),
+            Some(_) => Err(Error::new(ErrorKind::BadOption, "creating a network", "this scope has one already")
+                .hint("use `Net::current()`")),
+        };
+        ready.inspect_err(|_| session.end())?;
+        *own = Some(Ok(Arc::clone(&session)));
+        Ok(session)
+    }
+
+    pub(crate) fn session(&self) -> Result<Option<Arc<Session>>, Error> {
+        self.0.lock().clone().transpose()
+    }
+
+    /// In a scope with a network, lets this thread and all that it starts reach networks.
+    pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
+        self.session()?.map_or(Ok(()), |_| install_filter())
+    }
+
+    pub(crate) fn reserve(&self) -> Result<Option<Endpoint>, Error> {
+        self.session()?.map(|session| session.reserve()).transpose()
+    }
+
+    /// Gives a new peer an endpoint, unless its options decide that.
+    pub(crate) fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
+        match (options.network, self.session()?) {
+            (Some(None), _) | (None, None) => {}
+            (Some(Some(_)), _) => joining::verify(options)?,
+            (None, Some(session)) => {
+                joining::verify(options)?;
+                options.network = Some(Some(session.reserve()?));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the switch is lost. Blocks until it has answered.
+    pub(crate) fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
+        let Ok(Some(session)) = self.session() else { return Ok(NetworkReport::default()) };
+        session.report(has_failed).map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
+    }
+
+    /// Heals the faults of the scope, so that its peers can stop in order.
+    pub(crate) async fn heal_at_end(&self) {
+        if let Ok(Some(session)) = self.session() {
+            session.close().await;
+        }
+    }
+
+    pub(crate) fn end(&self) {
+        if let Ok(Some(session)) = self.session() {
+            session.end();
+        }
+    }
+}
+
+fn install_filter() -> Result<(), Error> {
+    if setting::text(FILTER).is_some_and(|value| setting::is_off(&value)) {
+        return Ok(());
+    }
+    os::network::redirect_thread()
+        .map_err(|it| Error::new(ErrorKind::NotAvailable, "joining a network", it.to_string()))
+}

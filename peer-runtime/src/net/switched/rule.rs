@@ -1,0 +1,108 @@
+//! A network fault as data: which frames it meets, and what it does to them.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::util::timeouts;
+
+/// The longest delay and jitter. A cut does more.
+const LONGEST_DELAY: Duration = Duration::from_secs(3600);
+
+/// Host numbers.
+pub(crate) type Hosts = BTreeSet<u8>;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Rule {
+    /// It meets the frames from one side to another one.
+    pub(crate) sides: Vec<Hosts>,
+    /// Only those from an earlier side to a later one.
+    pub(crate) is_one_way: bool,
+    /// Only those from or to this port.
+    pub(crate) port: Option<u16>,
+    pub(crate) effect: Effect,
+}
+
+impl Rule {
+    pub(super) fn meets(&self, from: u8, to: u8, ports: [u16; 2]) -> bool {
+        let leads_there = |side: usize| {
+            let earlier = if self.is_one_way { &[] } else { &self.sides[..side] };
+            earlier.iter().chain(&self.sides[side + 1..]).any(|other| other.contains(&to))
+        };
+        self.port.is_none_or(|port| ports.contains(&port))
+            && (0..self.sides.len()).any(|side| self.sides[side].contains(&from) && leads_there(side))
+    }
+
+    /// Whether it needs frames of the usual size from this host. One frame of 64 KiB would count as one loss.
+    pub(super) fn needs_small_frames(&self, host: u8) -> bool {
+        let Effect { loss, duplicate, reorder, rate, .. } = self.effect;
+        (loss.or(duplicate).or(reorder).is_some() || rate.is_some()) && self.sides.iter().any(|it| it.contains(&host))
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Effect {
+    pub(crate) is_cut: bool,
+    pub(crate) delay: Option<Duration>,
+    pub(crate) jitter: Option<Duration>,
+    pub(crate) loss: Option<f64>,
+    pub(crate) duplicate: Option<f64>,
+    pub(crate) reorder: Option<f64>,
+    /// In bytes per second.
+    pub(crate) rate: Option<u64>,
+}
+
+impl Effect {
+    pub(crate) fn cut() -> Self {
+        Self { is_cut: true, ..Self::default() }
+    }
+
+    /// Both effects. Where both set a property, the `newer` one counts.
+    pub(super) fn and(self, newer: Self) -> Self {
+        Self {
+            is_cut: self.is_cut || newer.is_cut,
+            delay: newer.delay.or(self.delay),
+            jitter: newer.jitter.or(self.jitter),
+            loss: newer.loss.or(self.loss),
+            duplicate: newer.duplicate.or(self.duplicate),
+            reorder: newer.reorder.or(self.reorder),
+            rate: newer.rate.or(self.rate),
+        }
+    }
+
+    fn times(&self) -> impl Iterator<Item = (&str, Duration)> {
+        [("delay", self.delay), ("jitter", self.jitter)].into_iter().filter_map(|(name, time)| Some((name, time?)))
+    }
+
+    fn shares(&self) -> impl Iterator<Item = (&str, f64)> {
+        let all = [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder)];
+        all.into_iter().filter_map(|(name, share)| Some((name, share?)))
+    }
+
+    /// Why it is invalid, if it is.
+    pub(crate) fn problem(&self) -> Option<String> {
+        if let Some((name, share)) = self.shares().find(|(_, share)| !(0.0..=1.0).contains(share)) {
+            return Some(format!("`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"));
+        }
+        if let Some((name, _)) = self.times().find(|(_, time)| *time > LONGEST_DELAY) {
+            return Some(format!("`{name}` is longer than an hour: use `cut`"));
+        }
+        if self.rate == Some(0) {
+            return Some("`rate(0)` lets nothing pass: use `cut`".to_owned());
+        }
+        let is_empty = *self == Self::default();
+        is_empty.then(|| "it has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or `rate`".to_owned())
+    }
+}
+
+impl fmt::Display for Effect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts: Vec<String> = self.is_cut.then(|| "cut".to_owned()).into_iter().collect();
+        parts.extend(self.times().map(|(name, time)| format!("{name} {}", timeouts::display(time))));
+        parts.extend(self.shares().map(|(name, share)| format!("{name} {} %", (share * 100.0) as f32)));
+        parts.extend(self.rate.map(|rate| format!("rate {rate} B/s")));
+        f.write_str(&parts.join(", "))
+    }
+}

@@ -1,0 +1,179 @@
+//! What one scope does in a network: its endpoints, faults and forwarded ports. They end with the scope.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::task::AbortHandle;
+
+use super::network::{Network, unblocked};
+use super::protocol::{Hits, Request, Traffic};
+use super::rule::{Hosts, Rule};
+use super::subnet::NODES;
+use super::{forward, traffic};
+use crate::api::options::Endpoint;
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::fault_band::FaultBand;
+use crate::net::report::NetworkReport;
+use crate::util::mutex::Mutex;
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    network: Arc<Network>,
+    /// Otherwise a group around the scope owns the network.
+    is_owner: bool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    hosts: Hosts,
+    /// The faults in force, by the numbers of their rules.
+    faults: BTreeMap<u64, (String, FaultBand)>,
+    /// The faults that ended without meeting a frame.
+    idle: Vec<String>,
+    forwards: Vec<AbortHandle>,
+    /// Set when the scope begins to end.
+    is_closed: bool,
+}
+
+impl Session {
+    pub(super) fn owning(network: Arc<Network>) -> Arc<Self> {
+        Arc::new(Self { network, is_owner: true, state: Mutex::default() })
+    }
+
+    /// The session of a scope inside this one.
+    pub(super) fn inner(&self) -> Arc<Self> {
+        Arc::new(Self { network: Arc::clone(&self.network), is_owner: false, state: Mutex::default() })
+    }
+
+    pub(crate) fn seed(&self) -> u64 {
+        self.network.setup.seed
+    }
+
+    pub(crate) fn client(&self) -> Endpoint {
+        self.network.endpoint(Endpoint::CLIENT)
+    }
+
+    pub(crate) fn reserve(&self) -> Result<Endpoint, Error> {
+        let host = self.network.reserve().ok_or_else(|| {
+            Error::new(ErrorKind::BadOption, "reserving an address", format!("a network has at most {}", NODES.len()))
+                .hint("let peers share an endpoint, with the option `network`")
+        })?;
+        self.state.lock().hosts.insert(host);
+        Ok(self.network.endpoint(host))
+    }
+
+    /// Changes the switch and the state together, unless the scope has ended.
+    async fn change<T: Send + 'static>(
+        self: &Arc<Self>,
+        operation: &'static str,
+        change: impl FnOnce(&Network, &mut State) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let session = Arc::clone(self);
+        let run = move || {
+            let mut state = session.state.lock();
+            if state.is_closed {
+                return Err(Error::new(ErrorKind::NoScope, operation, "the test or group of this network has ended"));
+            }
+            change(&session.network, &mut state)
+                .map_err(|error| Error::new(ErrorKind::Io, operation, error.to_string()))
+        };
+        unblocked(run).await
+    }
+
+    /// Puts a rule in force, and returns its number. `show` receives a band with `text` for the peers on `hosts`.
+    pub(crate) async fn inject(
+        self: &Arc<Self>,
+        operation: &'static str,
+        rule: Rule,
+        (text, hosts): (String, Hosts),
+        show: impl FnOnce(&FaultBand) + Send + 'static,
+    ) -> Result<u64, Error> {
+        let inject = move |network: &Network, state: &mut State| {
+            let number = network.ask(&Request::Inject(rule))?;
+            let band = FaultBand::begin(&text, network.peers(&hosts));
+            show(&band);
+            state.faults.insert(number, (text, band));
+            Ok(number)
+        };
+        self.change(operation, inject).await
+    }
+
+    /// Heals one fault of this scope, or all.
+    pub(crate) async fn heal(self: &Arc<Self>, number: Option<u64>) -> Result<(), Error> {
+        self.change("heal", move |network, state| state.heal(network, number)).await
+    }
+
+    /// Resets connections. Returns their number, and a band that has ended.
+    pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
+        let reset = move |network: &Network, state: &mut State| {
+            let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));
+            let connections = network.ask(&Request::Reset(rule))?;
+            band.end();
+            state.idle.extend((connections == 0).then_some(text));
+            Ok((connections, band))
+        };
+        self.change("reset", reset).await
+    }
+
+    pub(crate) async fn forward(self: &Arc<Self>, to: SocketAddr) -> Result<SocketAddr, Error> {
+        let client = self.client();
+        let forward = move |_: &Network, state: &mut State| {
+            let (address, task) = forward::start(client, to)?;
+            state.forwards.push(task);
+            Ok(address)
+        };
+        self.change("forward", forward).await
+    }
+
+    /// Blocks until the switch has answered.
+    pub(super) fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
+        let state = self.state.lock();
+        if state.is_closed {
+            return Ok(NetworkReport::default());
+        }
+        let traffic: Traffic = self.network.ask(&Request::Traffic)?;
+        let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
+        let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
+        let mut report = NetworkReport { notes: traffic::notes(&traffic, &idle), ..NetworkReport::default() };
+        if has_failed {
+            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.is_owner));
+            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX).into_bytes()));
+            report.files.push(("network.pcapng", self.network.ask(&Request::Capture)?));
+        }
+        Ok(report)
+    }
+
+    /// Heals all faults, and refuses new ones.
+    pub(super) async fn close(self: &Arc<Self>) {
+        let close = |network: &Network, state: &mut State| {
+            state.is_closed = true;
+            state.heal(network, None)
+        };
+        // The loss of the switch is reported by itself.
+        let _ = self.change("heal", close).await;
+    }
+
+    pub(super) fn end(&self) {
+        let mut state = self.state.lock();
+        state.forwards.drain(..).for_each(|task| task.abort());
+        self.network.give_back(&std::mem::take(&mut state.hosts));
+        if self.is_owner {
+            self.network.end();
+        }
+    }
+}
+
+impl State {
+    fn heal(&mut self, network: &Network, only: Option<u64>) -> io::Result<()> {
+        let numbers = only.map_or_else(|| self.faults.keys().copied().collect(), |number| vec![number]);
+        for (number, frames) in network.ask::<Hits>(&Request::Heal(numbers))? {
+            let Some((text, band)) = self.faults.remove(&number) else { continue };
+            band.end();
+            self.idle.extend((frames == 0).then_some(text));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,43 @@
+//! The addresses of a network.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::options::Endpoint;
+
+/// The host numbers of nodes.
+pub(crate) const NODES: Range<u8> = 1..Endpoint::CLIENT;
+
+/// `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they hide no real host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Subnet(pub(crate) u8);
+
+impl Subnet {
+    pub(super) fn of(ip: Ipv4Addr) -> Option<Self> {
+        let [198, 19, number, _] = ip.octets() else { return None };
+        Some(Self(number))
+    }
+
+    pub(crate) fn ip(self, host: u8) -> Ipv4Addr {
+        Ipv4Addr::new(198, 19, self.0, host)
+    }
+
+    /// The host number of an address in this subnet.
+    pub(super) fn host(self, ip: Ipv4Addr) -> Option<u8> {
+        (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
+    }
+
+    /// Whether every host receives a frame to this address.
+    pub(super) fn is_for_all(self, ip: Ipv4Addr) -> bool {
+        ip.is_multicast() || ip.is_broadcast() || ip == self.ip(u8::MAX)
+    }
+}
+
+impl fmt::Display for Subnet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/24", self.ip(0))
+    }
+}

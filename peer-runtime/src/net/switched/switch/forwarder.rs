@@ -1,0 +1,220 @@
+//! Applies the rules of a network to its frames. It does no I/O of its own, and receives the time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddrV4;
+use std::time::Instant;
+
+use super::capture::Capture;
+use super::frame::{self, Headers, PACKET, Tcp};
+use super::link::Link;
+use crate::net::switched::protocol::{Hits, Traffic};
+use crate::net::switched::rule::{Effect, Hosts, Rule};
+use crate::net::switched::subnet::Subnet;
+
+/// How much memory delayed frames may take. Further ones are lost through overload.
+pub(super) const HELD_BYTES: usize = 32 << 20;
+/// The memory of a delayed frame, besides its bytes.
+const HELD_OVERHEAD: usize = 160;
+
+/// Sends a frame to a host. Returns whether there was room for it.
+pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
+/// The sending and the receiving host.
+type Pair = (u8, u8);
+
+pub(crate) struct Forwarder {
+    subnet: Subnet,
+    seed: u64,
+    pub(crate) hosts: Hosts,
+    /// By their numbers, each with the number of frames that it has met.
+    rules: BTreeMap<u64, (Rule, u64)>,
+    links: BTreeMap<Pair, Link>,
+    /// Delayed frames, by their arrival and their number.
+    held: BTreeMap<(Instant, u64), Held>,
+    held_bytes: usize,
+    /// The latest number of a rule or a delayed frame.
+    serial: u64,
+    /// The sources and destinations of the connections that were reset.
+    reset: BTreeSet<(SocketAddrV4, SocketAddrV4)>,
+    pub(super) capture: Capture,
+}
+
+struct Held {
+    pair: Pair,
+    headers: Headers,
+    frame: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+enum Fate {
+    Passed,
+    Dropped(&'static str),
+    Overload,
+}
+
+impl Forwarder {
+    pub(crate) fn new(subnet: Subnet, seed: u64) -> Self {
+        let (hosts, rules, links, held, reset, capture) = Default::default();
+        Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, capture }
+    }
+
+    /// Takes a frame from the cable of the host `from`.
+    pub(crate) fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
+        let Some(headers) = Headers::of(frame) else { return };
+        let ip = *headers.destination.ip();
+        if let Some(to) = self.subnet.host(ip).filter(|to| self.hosts.contains(to)) {
+            self.forward((from, to), headers, frame, now, transmit);
+        } else if self.subnet.is_for_all(ip) {
+            for to in self.hosts.clone().into_iter().filter(|to| *to != from) {
+                self.forward((from, to), headers, frame, now, transmit);
+            }
+        } else {
+            self.capture.add(&frame[PACKET..], Some("dropped: no such host"));
+        }
+    }
+
+    fn forward(&mut self, pair: Pair, headers: Headers, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
+        if self.rejects(pair.0, &headers, transmit) {
+            return self.record(pair, frame, Fate::Dropped("dropped: reset"), now);
+        }
+        let effect = self.effect(pair, &headers, |_| true);
+        let copies = self.link(pair, now).copies(&effect);
+        if copies == 0 {
+            self.record(pair, frame, Fate::Dropped(if effect.is_cut { "dropped: cut" } else { "dropped: loss" }), now);
+        }
+        for _ in 0..copies {
+            match self.link(pair, now).arrival(&effect, frame.len() - PACKET, now) {
+                None => self.record(pair, frame, Fate::Dropped("dropped: rate"), now),
+                Some(at) if at <= now => {
+                    self.release(now, transmit);
+                    self.deliver(pair, frame, now, transmit);
+                }
+                Some(_) if self.held_bytes > HELD_BYTES => self.record(pair, frame, Fate::Overload, now),
+                Some(at) => {
+                    self.serial += 1;
+                    self.held_bytes += frame.len() + HELD_OVERHEAD;
+                    self.held.insert((at, self.serial), Held { pair, headers, frame: frame.to_vec() });
+                }
+            }
+        }
+    }
+
+    /// What the `chosen` rules do to a frame. Counts it for them.
+    fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> Effect {
+        let mut effect = Effect::default();
+        for (rule, hits) in self.rules.values_mut() {
+            if chosen(&rule.effect) && rule.meets(from, to, headers.ports()) {
+                *hits += 1;
+                effect = effect.and(rule.effect);
+            }
+        }
+        effect
+    }
+
+    /// When the next delayed frame arrives.
+    pub(crate) fn next_arrival(&self) -> Option<Instant> {
+        self.held.first_key_value().map(|((at, _), _)| *at)
+    }
+
+    /// Delivers the delayed frames that are due.
+    pub(crate) fn release(&mut self, now: Instant, transmit: Transmit<'_>) {
+        while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
+            let held = first.remove();
+            self.arrive(held, now, transmit);
+        }
+    }
+
+    /// Delivers a delayed frame, unless a later fault forbids that.
+    fn arrive(&mut self, Held { pair, headers, frame }: Held, now: Instant, transmit: Transmit<'_>) {
+        self.held_bytes -= frame.len() + HELD_OVERHEAD;
+        if self.effect(pair, &headers, |effect| effect.is_cut).is_cut {
+            self.record(pair, &frame, Fate::Dropped("dropped: cut"), now);
+        } else if self.rejects(pair.0, &headers, transmit) {
+            self.record(pair, &frame, Fate::Dropped("dropped: reset"), now);
+        } else {
+            self.deliver(pair, &frame, now, transmit);
+        }
+    }
+
+    fn deliver(&mut self, pair: Pair, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
+        self.record(pair, frame, if transmit(pair.1, frame) { Fate::Passed } else { Fate::Overload }, now);
+    }
+
+    fn record(&mut self, pair: Pair, frame: &[u8], fate: Fate, now: Instant) {
+        let counts = &mut self.link(pair, now).counts;
+        let (count, comment) = match fate {
+            Fate::Passed => (&mut counts.passed, None),
+            Fate::Dropped(why) => (&mut counts.dropped, Some(why)),
+            Fate::Overload => (&mut counts.overload, Some("lost: overload")),
+        };
+        *count += 1;
+        self.capture.add(&frame[PACKET..], comment);
+    }
+
+    fn link(&mut self, pair: Pair, now: Instant) -> &mut Link {
+        self.links.entry(pair).or_insert_with(|| Link::new(self.seed, pair, now))
+    }
+
+    /// Returns the number of the rule.
+    pub(crate) fn inject(&mut self, rule: Rule) -> u64 {
+        self.serial += 1;
+        self.rules.insert(self.serial, (rule, 0));
+        self.serial
+    }
+
+    /// Removes rules, and delivers the frames that they were delaying.
+    pub(super) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
+        let healed: Vec<_> = numbers.iter().filter_map(|number| self.rules.remove_entry(number)).collect();
+        let delays = |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
+        let delaying: Vec<_> = healed.iter().map(|(_, (rule, _))| rule).filter(|rule| delays(&rule.effect)).collect();
+        for (key, held) in std::mem::take(&mut self.held) {
+            if delaying.iter().any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports())) {
+                self.link(held.pair, now).clear(now);
+                self.arrive(held, now, transmit);
+            } else {
+                self.held.insert(key, held);
+            }
+        }
+        healed.into_iter().map(|(number, (_, hits))| (number, hits)).collect()
+    }
+
+    /// Resets the end `local` of a connection. A RST needs the exact sequence number, so this sends a SYN: the host
+    /// answers with that number (RFC 5961), and [`rejects`](Self::rejects) does the rest.
+    pub(crate) fn reset(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4, transmit: Transmit<'_>) {
+        self.reset.insert((local, remote));
+        self.forge(host, &frame::segment(remote, local, None), transmit);
+    }
+
+    /// Whether a frame belongs to a connection that was reset. If so, answers with a RST.
+    fn rejects(&mut self, from: u8, headers: &Headers, transmit: Transmit<'_>) -> bool {
+        let Headers { source, destination, tcp } = *headers;
+        match tcp {
+            Some(Tcp::Open) => {
+                // A new connection uses the same ports.
+                self.reset.remove(&(source, destination));
+                self.reset.remove(&(destination, source));
+                false
+            }
+            Some(Tcp::Acknowledge(expected)) if self.reset.contains(&(source, destination)) => {
+                self.forge(from, &frame::segment(destination, source, Some(expected)), transmit);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
+        // If it is lost, the next segment of the connection gets a RST.
+        transmit(to, frame);
+        self.capture.add(&frame[PACKET..], Some("injected: reset"));
+    }
+
+    pub(super) fn needs_small_frames(&self, host: u8) -> bool {
+        self.rules.values().any(|(rule, _)| rule.needs_small_frames(host))
+    }
+
+    pub(super) fn traffic(&self) -> Traffic {
+        let pairs = self.links.iter().map(|(pair, link)| (*pair, link.counts)).collect();
+        let hits = self.rules.iter().map(|(number, (_, hits))| (*number, *hits)).collect();
+        Traffic { pairs, hits, ..Traffic::default() }
+    }
+}

@@ -1,0 +1,70 @@
+//! Reads and builds the frames on a cable: a `virtio_net_hdr`, an Ethernet header, and an IPv4 packet.
+
+use std::net::SocketAddrV4;
+
+use etherparse::{Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice};
+
+/// The Ethernet address of every host. The switch forwards by IP address, so hosts need no ARP. The kernel has one small
+/// ARP table for all namespaces, which 33 connected nodes would fill.
+pub(super) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
+const VIRTIO_HEADER: usize = 10;
+/// Where the IP packet begins.
+pub(super) const PACKET: usize = VIRTIO_HEADER + Ethernet2Header::LEN;
+pub(super) const LONGEST: usize = PACKET + u16::MAX as usize;
+
+/// What the switch needs to know about a frame. A port is 0 if the frame has none.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Headers {
+    pub(crate) source: SocketAddrV4,
+    pub(crate) destination: SocketAddrV4,
+    pub(super) tcp: Option<Tcp>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Tcp {
+    Open,
+    Reset,
+    /// Any other segment, with the sequence number that its sender expects next.
+    Acknowledge(u32),
+}
+
+impl Headers {
+    pub(crate) fn of(frame: &[u8]) -> Option<Self> {
+        let packet = frame.get(PACKET..)?;
+        let ip = Ipv4HeaderSlice::from_slice(packet).ok()?;
+        let payload = &packet[ip.slice().len()..];
+        let (from, to, tcp) = match ip.protocol() {
+            _ if ip.fragments_offset().value() != 0 => (0, 0, None),
+            IpNumber::UDP => {
+                let udp = UdpHeaderSlice::from_slice(payload).ok()?;
+                (udp.source_port(), udp.destination_port(), None)
+            }
+            IpNumber::TCP => {
+                let tcp = TcpHeaderSlice::from_slice(payload).ok()?;
+                let kind = match (tcp.rst(), tcp.ack()) {
+                    (true, _) => Tcp::Reset,
+                    (false, true) => Tcp::Acknowledge(tcp.acknowledgment_number()),
+                    (false, false) => Tcp::Open,
+                };
+                (tcp.source_port(), tcp.destination_port(), Some(kind))
+            }
+            _ => (0, 0, None),
+        };
+        let source = SocketAddrV4::new(ip.source_addr(), from);
+        Some(Self { source, destination: SocketAddrV4::new(ip.destination_addr(), to), tcp })
+    }
+
+    pub(super) fn ports(&self) -> [u16; 2] {
+        [self.source.port(), self.destination.port()]
+    }
+}
+
+/// A TCP segment without data: a RST with this sequence number, or else a SYN.
+pub(crate) fn segment(from: SocketAddrV4, to: SocketAddrV4, reset: Option<u32>) -> Vec<u8> {
+    let ip = PacketBuilder::ethernet2(MAC, MAC).ipv4(from.ip().octets(), to.ip().octets(), 64);
+    let tcp = ip.tcp(from.port(), to.port(), reset.unwrap_or_default(), 0);
+    let mut frame = vec![0; VIRTIO_HEADER];
+    let tcp = if reset.is_some() { tcp.rst() } else { tcp.syn() };
+    tcp.write(&mut frame, &[]).expect("a vector takes a segment without data");
+    frame
+}

@@ -1,0 +1,69 @@
+//! One direction between two hosts: decides whether and when a frame arrives.
+
+use std::time::{Duration, Instant};
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use crate::net::switched::protocol::Counts;
+use crate::net::switched::rule::Effect;
+
+/// How long a reordered frame is held, so that later ones overtake it.
+const REORDERED: Duration = Duration::from_millis(10);
+/// A link with a rate drops a frame that would wait longer than this, and behind more than [`BUFFER_BYTES`].
+const BUFFER_TIME: Duration = Duration::from_millis(200);
+const BUFFER_BYTES: usize = 64 << 10;
+
+pub(super) struct Link {
+    pub(super) counts: Counts,
+    /// Each link has its own, so that the traffic of other links does not change its choices.
+    random: Xoshiro256PlusPlus,
+    /// Until when earlier frames use up its rate.
+    busy_until: Instant,
+    /// When the previous frame arrives. Jitter keeps the order.
+    last_arrival: Instant,
+}
+
+impl Link {
+    pub(super) fn new(seed: u64, (from, to): (u8, u8), now: Instant) -> Self {
+        let random = Xoshiro256PlusPlus::seed_from_u64(seed ^ u64::from(from) << 56 ^ u64::from(to) << 48);
+        Self { counts: Counts::default(), random, busy_until: now, last_arrival: now }
+    }
+
+    /// How many copies of the next frame arrive.
+    pub(super) fn copies(&mut self, effect: &Effect) -> usize {
+        if effect.is_cut || self.happens(effect.loss) { 0 } else { 1 + usize::from(self.happens(effect.duplicate)) }
+    }
+
+    /// When a packet of so many bytes arrives; `None` if it exceeds the rate.
+    pub(super) fn arrival(&mut self, effect: &Effect, bytes: usize, now: Instant) -> Option<Instant> {
+        let mut at = now;
+        if let Some(rate) = effect.rate {
+            let time_for = |bytes: usize| Duration::from_secs_f64(bytes as f64 / rate as f64);
+            if self.busy_until > now + BUFFER_TIME.max(time_for(BUFFER_BYTES)) {
+                return None;
+            }
+            self.busy_until = self.busy_until.max(now) + time_for(bytes);
+            at = self.busy_until;
+        }
+        let delay = effect.delay.unwrap_or_default();
+        at += match effect.jitter {
+            Some(jitter) => {
+                let drawn = (delay + jitter.mul_f64(self.random.random_range(0.0..2.0))).saturating_sub(jitter);
+                self.last_arrival = self.last_arrival.max(at + drawn);
+                self.last_arrival - at
+            }
+            None => delay,
+        };
+        Some(if self.happens(effect.reorder) { at + REORDERED } else { at })
+    }
+
+    /// Forgets the frames that it was holding back.
+    pub(super) fn clear(&mut self, now: Instant) {
+        (self.busy_until, self.last_arrival) = (now, now);
+    }
+
+    fn happens(&mut self, share: Option<f64>) -> bool {
+        share.is_some_and(|share| self.random.random_bool(share))
+    }
+}

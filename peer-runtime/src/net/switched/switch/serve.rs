@@ -1,0 +1,180 @@
+//! The loop of a switch: it reads the cables, and answers its origin.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::unix::net::UnixStream;
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+
+use super::forwarder::Forwarder;
+use super::frame;
+use crate::api::options::Endpoint;
+use crate::net::switched::protocol::{self, Request, SWITCH, Setup, Traffic};
+use crate::net::switched::rule::{Hosts, Rule};
+use crate::net::switched::subnet::NODES;
+use crate::os::{self, network::Fabric};
+
+/// How many frames of one host are read before the next host has its turn.
+const BATCH: usize = 32;
+/// More frames than a cable holds.
+const BACKLOG: usize = 16_384;
+/// The longest wait for a delayed frame. The kernel may extend a wait by a thousandth.
+const LONGEST_WAIT: Duration = Duration::from_millis(100);
+
+/// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.
+pub(crate) fn serve_if_asked(args: &[OsString]) {
+    if args.len() == 2 && args[1] == SWITCH {
+        if let Err(error) = serve() {
+            // Fails if the origin has ended.
+            let _ = write!(io::stderr(), "{error}");
+        }
+        os::exit_now(1);
+    }
+}
+
+fn serve() -> io::Result<()> {
+    let origin = UnixStream::from(rustix::io::dup(rustix::stdio::stdin())?);
+    let switch = Switch::new(protocol::receive(&origin)?);
+    protocol::send(&origin, &switch.as_ref().map(drop).map_err(ToString::to_string))?;
+    let mut switch = switch?;
+    loop {
+        if switch.forward_until_event(&origin)? {
+            switch.answer(protocol::receive(&origin)?, &origin)?;
+        }
+    }
+}
+
+struct Switch {
+    setup: Setup,
+    fabric: Fabric,
+    forwarder: Forwarder,
+    with_small_frames: Hosts,
+    /// The frames of each host that were lost before they were read.
+    unread: BTreeMap<u8, u64>,
+    buffer: Vec<u8>,
+}
+
+fn transmit(fabric: &Fabric) -> impl FnMut(u8, &[u8]) -> bool {
+    |host, frame| rustix::io::write(fabric.cable(host), frame).is_ok()
+}
+
+impl Switch {
+    fn new(setup: Setup) -> io::Result<Self> {
+        let line = |host| format!("{} {}\n", setup.subnet.ip(host), Endpoint::name_of(host));
+        let fabric = Fabric::new(&NODES.chain([Endpoint::CLIENT]).map(line).collect::<String>(), frame::MAC)?;
+        let (forwarder, buffer) = (Forwarder::new(setup.subnet, setup.seed), vec![0; frame::LONGEST]);
+        let mut switch =
+            Self { setup, fabric, forwarder, with_small_frames: Hosts::new(), unread: BTreeMap::new(), buffer };
+        switch.add_hosts([Endpoint::CLIENT]).map(|()| switch)
+    }
+
+    fn add_hosts(&mut self, hosts: impl IntoIterator<Item = u8>) -> io::Result<()> {
+        for host in hosts {
+            if !self.forwarder.hosts.contains(&host) {
+                self.fabric.add(self.setup.subnet.ip(host), &Endpoint::name_of(host))?;
+                self.forwarder.hosts.insert(host);
+            }
+        }
+        self.size_frames()
+    }
+
+    /// Waits for frames, for a delayed frame or for the origin. Returns whether the origin has a request.
+    fn forward_until_event(&mut self, origin: &UnixStream) -> io::Result<bool> {
+        let hosts = &self.forwarder.hosts;
+        let cables = hosts.iter().map(|host| PollFd::from_borrowed_fd(self.fabric.cable(*host), PollFlags::IN));
+        let mut polls: Vec<_> = cables.chain([PollFd::new(origin, PollFlags::IN)]).collect();
+        let limit = self.forwarder.next_arrival().map(|at| LONGEST_WAIT.min(at - Instant::now()));
+        let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
+        rustix::io::retry_on_intr(|| poll(&mut polls, limit.as_ref()))?;
+        let is_ready = |poll: &PollFd<'_>| !poll.revents().is_empty();
+        let has_request = polls.last().is_some_and(is_ready);
+        let ready: Vec<u8> = hosts.iter().zip(&polls).filter(|(_, it)| is_ready(it)).map(|(host, _)| *host).collect();
+        self.forwarder.release(Instant::now(), &mut transmit(&self.fabric));
+        ready.into_iter().for_each(|host| self.read(host, BATCH));
+        Ok(has_request)
+    }
+
+    fn read(&mut self, host: u8, most: usize) {
+        let (cable, mut transmit) = (self.fabric.cable(host), transmit(&self.fabric));
+        for _ in 0..most {
+            match rustix::io::read(cable, &mut self.buffer[..]) {
+                Ok(length) => self.forwarder.receive(host, &self.buffer[..length], Instant::now(), &mut transmit),
+                Err(Errno::AGAIN) => return,
+                Err(_) => *self.unread.entry(host).or_default() += 1,
+            }
+        }
+    }
+
+    /// Reads all frames that were sent until now, so that the rules of their time apply to them.
+    fn catch_up(&mut self) {
+        self.forwarder.hosts.clone().into_iter().for_each(|host| self.read(host, BACKLOG));
+    }
+
+    fn answer(&mut self, request: Request, origin: &UnixStream) -> io::Result<()> {
+        if !matches!(request, Request::Namespaces { .. } | Request::Socket { .. }) {
+            self.catch_up();
+        }
+        match request {
+            Request::Namespaces { host, highest } => {
+                let added = self.add_hosts(1..=highest).map_err(|error| error.to_string());
+                protocol::send(origin, &added.map(|()| self.fabric.namespaces(host)))
+            }
+            Request::Socket { host, arguments } => {
+                let socket = self.fabric.socket(host, arguments, self.setup.id);
+                protocol::send(origin, &socket.as_ref().map(drop).map_err(|it| it.raw_os_error().unwrap_or_default()))?;
+                socket.map_or(Ok(()), |socket| os::network::send_socket(origin, &socket))
+            }
+            Request::Inject(rule) => {
+                let number = self.forwarder.inject(rule);
+                self.size_frames()?;
+                protocol::send(origin, &number)
+            }
+            Request::Heal(numbers) => {
+                let hits = self.forwarder.heal(&numbers, Instant::now(), &mut transmit(&self.fabric));
+                self.size_frames()?;
+                protocol::send(origin, &hits)
+            }
+            Request::Reset(rule) => protocol::send(origin, &self.reset(&rule)?),
+            Request::Traffic => protocol::send(origin, &self.traffic()),
+            Request::Capture => protocol::send(origin, &self.forwarder.capture.file()),
+        }
+    }
+
+    fn size_frames(&mut self) -> io::Result<()> {
+        let needed: Hosts =
+            self.forwarder.hosts.iter().copied().filter(|it| self.forwarder.needs_small_frames(*it)).collect();
+        for host in needed.symmetric_difference(&self.with_small_frames) {
+            self.fabric.set_small_frames(*host, needed.contains(host))?;
+        }
+        self.with_small_frames = needed;
+        Ok(())
+    }
+
+    /// Resets the connections that the rule meets, and returns their number.
+    fn reset(&mut self, rule: &Rule) -> io::Result<usize> {
+        let mut connections = BTreeSet::new();
+        for host in &rule.sides.iter().flatten().copied().collect::<Hosts>() & &self.forwarder.hosts {
+            for (local, remote) in self.fabric.connections(host)? {
+                let other = self.setup.subnet.host(*remote.ip()).filter(|other| *other != host);
+                if other.is_some_and(|other| rule.meets(host, other, [local.port(), remote.port()])) {
+                    connections.insert((local.min(remote), local.max(remote)));
+                    self.forwarder.reset(host, local, remote, &mut transmit(&self.fabric));
+                    self.read(host, BATCH);
+                }
+            }
+        }
+        self.catch_up();
+        Ok(connections.len())
+    }
+
+    fn traffic(&mut self) -> Traffic {
+        for host in &self.forwarder.hosts {
+            *self.unread.entry(*host).or_default() += self.fabric.take_overflow(*host);
+        }
+        self.unread.retain(|_, frames| *frames > 0);
+        Traffic { unread: self.unread.clone(), ..self.forwarder.traffic() }
+    }
+}

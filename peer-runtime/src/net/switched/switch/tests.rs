@@ -1,0 +1,86 @@
+//! The forwarder under a clock that the tests set.
+
+use std::net::SocketAddrV4;
+use std::time::{Duration, Instant};
+
+use super::forwarder::{Forwarder, HELD_BYTES};
+use super::frame::{self, Headers, PACKET};
+use crate::net::switched::protocol::Counts;
+use crate::net::switched::rule::{Effect, Rule};
+use crate::net::switched::subnet::Subnet;
+
+const SUBNET: Subnet = Subnet(1);
+const MS: Duration = Duration::from_millis(1);
+const SIZE: usize = 1000;
+
+/// Sends a packet every millisecond. Returns the number and the time of each arrival.
+fn run(seed: u64, effects: &[Effect], packets: u16) -> (Vec<(u16, Duration)>, Counts) {
+    let (mut forwarder, start, mut arrived) = (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
+    forwarder.hosts = [1, 2].into();
+    for &effect in effects {
+        forwarder.inject(Rule { sides: vec![[1].into(), [2].into()], effect, ..Rule::default() });
+    }
+    let mut unsent = (0..packets).map(|number| (number, start + MS * number.into())).peekable();
+    while let Some(now) = unsent.peek().map(|(_, at)| *at).into_iter().chain(forwarder.next_arrival()).min() {
+        let mut transmit = |_, frame: &[u8]| {
+            arrived.push((Headers::of(frame).unwrap().source.port(), now - start));
+            true
+        };
+        forwarder.release(now, &mut transmit);
+        if let Some((number, _)) = unsent.next_if(|(_, at)| *at == now) {
+            let [from, to] = [1, 2].map(|host| SocketAddrV4::new(SUBNET.ip(host), number));
+            let mut frame = frame::segment(from, to, None);
+            frame.resize(PACKET + SIZE, 0);
+            forwarder.receive(1, &frame, now, &mut transmit);
+        }
+    }
+    (arrived, forwarder.traffic().pairs[&(1, 2)])
+}
+
+fn delay(delay: Duration) -> Effect {
+    Effect { delay: Some(delay), ..Effect::default() }
+}
+
+#[test]
+fn a_seed_repeats_the_losses() {
+    let loss = [Effect { loss: Some(0.3), ..Effect::default() }];
+    let (arrived, counts) = run(7, &loss, 10_000);
+    assert!(counts.dropped.abs_diff(3000) < 150 && counts.passed == arrived.len() as u64, "{counts:?}");
+    assert_eq!(run(7, &loss, 10_000).0, arrived);
+    assert_ne!(run(8, &loss, 10_000).0, arrived);
+}
+
+#[test]
+fn faults_add_up_and_the_newer_value_counts() {
+    let effects = [delay(MS * 90), Effect { duplicate: Some(1.0), ..Effect::default() }, delay(MS * 20)];
+    assert_eq!(run(0, &effects, 2).0, [(0, MS * 20), (0, MS * 20), (1, MS * 21), (1, MS * 21)]);
+}
+
+#[test]
+fn jitter_stays_in_its_range_and_keeps_the_order() {
+    let (arrived, _) = run(1, &[Effect { jitter: Some(MS * 2), ..delay(MS * 20) }], 1000);
+    assert!(arrived.len() == 1000 && arrived.is_sorted());
+    let delays = || arrived.iter().map(|(number, at)| (*at - MS * u32::from(*number)).as_millis());
+    assert_eq!((delays().min(), delays().max()), (Some(18), Some(21)));
+}
+
+#[test]
+fn reordered_frames_are_overtaken() {
+    let (arrived, _) = run(1, &[Effect { reorder: Some(0.1), ..Effect::default() }], 1000);
+    let overtaken = arrived.windows(2).filter(|pair| pair[0].0 > pair[1].0).count();
+    assert!(arrived.len() == 1000 && (70..130).contains(&overtaken), "{overtaken}");
+}
+
+#[test]
+fn a_rate_spaces_frames_and_drops_the_excess() {
+    let (arrived, counts) = run(0, &[Effect { rate: Some(500_000), ..Effect::default() }], 2000);
+    assert!(arrived.windows(2).all(|pair| pair[1].1 - pair[0].1 == MS * 2));
+    assert_eq!(counts, Counts { passed: 1100, dropped: 900, overload: 0 });
+}
+
+#[test]
+fn a_flood_behind_a_delay_is_bounded_and_counted_apart() {
+    let (arrived, counts) = run(0, &[delay(MS * 100_000)], 40_000);
+    assert!(arrived.len() * SIZE < HELD_BYTES);
+    assert_eq!((counts.dropped, counts.overload as usize), (0, 40_000 - arrived.len()));
+}

@@ -1,0 +1,53 @@
+//! The texts about the traffic of a network.
+
+use std::fmt::Display;
+
+use super::protocol::{Counts, Setup, Traffic};
+use crate::api::options::Endpoint;
+
+/// The file of the bundle with all pairs.
+pub(super) const FILE: &str = "network.txt";
+/// How many pairs a report lists: all of five nodes and their test.
+const PAIRS: usize = 30;
+/// How many idle faults a report names.
+const IDLE: usize = 3;
+
+/// `idle` are the faults that met no frame.
+pub(super) fn notes(traffic: &Traffic, idle: &[&str]) -> Vec<String> {
+    let mut notes: Vec<_> = idle.iter().take(IDLE).map(|fault| format!("the fault `{fault}` met no traffic")).collect();
+    if idle.len() > IDLE {
+        notes.push(format!("{} faults in all met no traffic", idle.len()));
+    }
+    let lost: u64 = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
+    if lost > 0 {
+        notes.push(format!("frames that the network lost through overload, not through a fault: {lost}"));
+    }
+    notes
+}
+
+pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool) -> String {
+    let since = if is_own { "" } else { " since its group began" };
+    format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS).trim_end())
+}
+
+/// A table of at `most` so many pairs. Those that have lost frames have precedence.
+pub(super) fn table(traffic: &Traffic, most: usize) -> String {
+    let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {
+        format!("  {from:<5} {to:<5} {passed:>9} {dropped:>9} {overload:>9}\n")
+    };
+    let mut pairs: Vec<_> = traffic.pairs.iter().collect();
+    pairs.sort_by_key(|(_, counts)| counts.dropped + counts.overload == 0);
+    pairs.truncate(most);
+    pairs.sort_by_key(|(pair, _)| **pair);
+    let mut text = row("from", "to", [&"passed", &"dropped", &"overload"]);
+    for ((from, to), Counts { passed, dropped, overload }) in pairs {
+        text += &row(&Endpoint::name_of(*from), &Endpoint::name_of(*to), [passed, dropped, overload]);
+    }
+    for (from, frames) in &traffic.unread {
+        text += &row(&Endpoint::name_of(*from), "any", [&"", &"", frames]);
+    }
+    if traffic.pairs.len() > most {
+        text += &format!("  {FILE} in the bundle has all {} pairs\n", traffic.pairs.len());
+    }
+    text
+}

@@ -1,0 +1,13 @@
+//! The kernel's part of a test network: namespaces, virtual cables, and sockets that move into them.
+
+mod fabric;
+mod move_socket;
+mod netlink;
+mod passing;
+mod redirect;
+mod refusal;
+mod tcp_table;
+
+pub(crate) use fabric::Fabric;
+pub(crate) use passing::{receive_socket, send_socket};
+pub(crate) use redirect::{redirect_connect, redirect_thread};

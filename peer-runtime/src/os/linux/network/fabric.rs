@@ -1,0 +1,180 @@
+//! The namespaces of a network, each with a virtual cable to this process.
+
+use std::collections::BTreeMap;
+use std::ffi::c_int;
+use std::fs::{self, File};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+
+use rustix::mount::{MountFlags, UnmountFlags};
+use rustix::process::{Resource, Rlimit};
+use socket2::{Domain, Socket, Type};
+
+use super::move_socket::{option, set_option};
+use super::netlink::Netlink;
+use super::refusal::of_namespaces;
+use super::tcp_table;
+
+const LOOPBACK: u32 = 1;
+/// The index of `eth0`, above those of the tunnel devices that some kernels put into every namespace.
+const ETH0: u32 = 100;
+/// The user that root is inside. Some servers refuse to run as root, which could also undo faults.
+const NOBODY: u32 = 65_534;
+/// How many bytes a cable holds for a switch that is late. `net.core.rmem_max` may allow fewer.
+const BACKLOG: usize = 4 << 20;
+const PACKET_VNET_HDR: c_int = 15;
+const PACKET_QDISC_BYPASS: c_int = 20;
+
+/// The namespaces last as long as this process, or a process in them.
+pub(crate) struct Fabric {
+    /// The network namespace with the near ends of all cables.
+    hub: File,
+    netlink: Netlink,
+    mac: [u8; 6],
+    /// By the last byte of the address.
+    hosts: BTreeMap<u8, Host>,
+}
+
+struct Host {
+    network: File,
+    name: File,
+    netlink: Netlink,
+    cable: Socket,
+}
+
+impl Fabric {
+    /// Moves this process, which must have one thread, into new namespaces. There, `/etc/hosts` begins with `names`,
+    /// and every host has the address `mac`.
+    pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
+        let limit = rustix::process::getrlimit(Resource::Nofile);
+        rustix::process::setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
+        become_owner().map_err(of_namespaces("create a user namespace"))?;
+        add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
+        let (hub, netlink) = new_network().map_err(of_namespaces("create a network namespace"))?;
+        Ok(Self { hub, netlink, mac, hosts: BTreeMap::new() })
+    }
+
+    pub(crate) fn add(&mut self, ip: Ipv4Addr, name: &str) -> io::Result<()> {
+        let host = self.build(ip, name).map_err(of_namespaces("connect a network namespace"))?;
+        self.hosts.insert(ip.octets()[3], host);
+        Ok(())
+    }
+
+    fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<Host> {
+        enter(&self.hub)?;
+        // With a protocol, its `bind` would wait for an RCU grace period.
+        let cable = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
+        let (network, netlink) = new_network()?;
+        unshare(libc::CLONE_NEWUTS)?;
+        rustix::system::sethostname(name.as_bytes())?;
+        let near = ETH0 + u32::from(ip.octets()[3]);
+        self.netlink.add_cable(near, ETH0, self.mac, &network)?;
+        netlink.set_up(LOOPBACK)?;
+        netlink.set_up(ETH0)?;
+        netlink.add_address(ETH0, ip)?;
+        netlink.add_multicast_route(ETH0)?;
+        plug(&cable, near)?;
+        Ok(Host { network, name: File::open("/proc/self/ns/uts")?, netlink, cable })
+    }
+
+    /// The paths by which another process joins a host, in this order.
+    pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
+        let Host { network, name, .. } = &self.hosts[&host];
+        let [network, name] = [network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
+        ["ns/user", "ns/mnt", &network, &name].map(|path| format!("/proc/{}/{path}", std::process::id())).into()
+    }
+
+    /// The non-blocking socket that carries the IPv4 frames of a host, each behind a `virtio_net_hdr`.
+    pub(crate) fn cable(&self, host: u8) -> BorrowedFd<'_> {
+        self.hosts[&host].cable.as_fd()
+    }
+
+    /// How many frames of a host the kernel has dropped since the last call, because its cable was full.
+    pub(crate) fn take_overflow(&self, host: u8) -> u64 {
+        match option(&self.hosts[&host].cable, libc::SOL_PACKET, libc::PACKET_STATISTICS).as_deref() {
+            Some(&[.., a, b, c, d]) => u32::from_ne_bytes([a, b, c, d]).into(),
+            _ => 0,
+        }
+    }
+
+    /// Sets whether a host sends frames of at most 1,500 bytes, in place of 64 KiB.
+    pub(crate) fn set_small_frames(&self, host: u8, is_small: bool) -> io::Result<()> {
+        self.hosts[&host].netlink.set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
+    }
+
+    /// Creates a socket of a host from the arguments of `socket(2)`. `mark` identifies its network.
+    pub(crate) fn socket(&self, host: u8, [domain, kind, protocol]: [i32; 3], mark: u32) -> io::Result<OwnedFd> {
+        enter(&self.hosts[&host].network)?;
+        let socket = Socket::new(domain.into(), kind.into(), Some(protocol.into()))?;
+        socket.set_mark(mark)?;
+        Ok(socket.into())
+    }
+
+    /// The local and the remote address of each TCP connection of a host.
+    pub(crate) fn connections(&self, host: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
+        enter(&self.hosts[&host].network).map(|()| tcp_table::connections())
+    }
+}
+
+fn become_owner() -> io::Result<()> {
+    let map = |id: u32| format!("{} {id} 1", if id == 0 { NOBODY } else { id });
+    let (user, group) = (map(rustix::process::geteuid().as_raw()), map(rustix::process::getegid().as_raw()));
+    unshare(libc::CLONE_NEWUSER)?;
+    fs::write("/proc/self/setgroups", "deny")?;
+    fs::write("/proc/self/uid_map", user)?;
+    fs::write("/proc/self/gid_map", group)
+}
+
+/// Covers `/etc/hosts` with a file in memory, in a new mount namespace.
+fn add_names(names: &str) -> io::Result<()> {
+    unshare(libc::CLONE_NEWNS)?;
+    // A minimal container may have no such file. Addresses work without it.
+    let Ok(known) = fs::read("/etc/hosts") else { return Ok(()) };
+    rustix::mount::mount("peer", "/dev", "tmpfs", MountFlags::empty(), None)?;
+    fs::write("/dev/hosts", [names.as_bytes(), &known].concat())?;
+    rustix::mount::mount_bind("/dev/hosts", "/etc/hosts")?;
+    Ok(rustix::mount::unmount("/dev", UnmountFlags::DETACH)?)
+}
+
+fn new_network() -> io::Result<(File, Netlink)> {
+    unshare(libc::CLONE_NEWNET)?;
+    // Both fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
+    let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+    let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
+}
+
+/// Binds a packet socket to the near end of a cable.
+fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
+    // A veth leaves checksums and segmentation undone. This header passes that state on.
+    set_option(cable, libc::SOL_PACKET, PACKET_VNET_HDR, &1_i32.to_ne_bytes())?;
+    // The queue of the interface drops frames until the kernel has noticed the carrier.
+    set_option(cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, &1_i32.to_ne_bytes())?;
+    cable.set_recv_buffer_size(BACKLOG)?;
+    cable.set_send_buffer_size(BACKLOG)?;
+    let address = libc::sockaddr_ll {
+        sll_family: libc::AF_PACKET as u16,
+        sll_protocol: (libc::ETH_P_IP as u16).to_be(),
+        sll_ifindex: interface as i32,
+        sll_hatype: 0,
+        sll_pkttype: 0,
+        sll_halen: 0,
+        sll_addr: [0; 8],
+    };
+    // SAFETY: the kernel reads an address of this size.
+    checked(unsafe { libc::bind(cable.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })
+}
+
+fn enter(network: &File) -> io::Result<()> {
+    Ok(rustix::thread::move_into_link_name_space(network.as_fd(), None)?)
+}
+
+fn unshare(namespace: c_int) -> io::Result<()> {
+    // SAFETY: a new namespace changes no memory and no descriptor.
+    checked(unsafe { libc::unshare(namespace) })
+}
+
+fn checked(result: c_int) -> io::Result<()> {
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}

@@ -1,0 +1,194 @@
+//! Moves a socket into a test network when it first uses an address of that network.
+//!
+//! The address alone decides, so any number of tests can share a thread. A seccomp filter reports the calls of a test's
+//! threads and child processes. Older threads cannot get that filter, so this crate also wraps `connect`.
+
+use std::ffi::{c_int, c_void};
+use std::mem::offset_of;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
+use std::sync::{OnceLock, mpsc};
+use std::{fs, io};
+
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags};
+use socket2::{Domain, SockRef, Socket, Type};
+
+use super::{move_socket, refusal};
+use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
+use crate::util::threads;
+
+/// The mark of the sockets in the network that has this address, if one has it.
+type MarkOf = fn(Ipv4Addr) -> Option<u32>;
+/// Creates a socket in the network of this address, from the arguments of `socket(2)`.
+type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
+
+struct Router {
+    /// A forked child must not use the networks of its parent.
+    pid: u32,
+    mark_of: MarkOf,
+    socket_in: SocketIn,
+}
+
+static ROUTER: OnceLock<Router> = OnceLock::new();
+
+const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_in6>();
+
+/// Redirects the C library's `connect` on all threads of this process.
+pub(crate) fn redirect_connect(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
+    ROUTER.get_or_init(|| Router { pid: std::process::id(), mark_of, socket_in });
+    Ok(())
+}
+
+/// Redirects every call with an address, on this thread and its future threads and children.
+pub(crate) fn redirect_thread() -> io::Result<()> {
+    // SAFETY: the descriptor is invalid, so the kernel reads nothing.
+    if unsafe { libc::syscall(libc::SYS_connect, probe(), 0_usize, 0_usize) } == 0 {
+        return Ok(());
+    }
+    let (sender, installed) = mpsc::channel();
+    // Starts first, so that it does not inherit the filter. It ends with the last thread that has the filter.
+    threads::spawn("peer-sockets", move || installed.into_iter().for_each(|listener| serve(&listener)))?;
+    let always = [libc::SYS_connect, libc::SYS_bind, libc::SYS_sendmsg, libc::SYS_sendmmsg].map(Rule::always);
+    // `send` is `sendto` with an address of length 0.
+    let filter = Filter::new(&[&always[..], &[Rule::any_bit(libc::SYS_sendto, 5, u32::MAX)]].concat());
+    sender.send(filter.install().map_err(|error| refusal::of_filter(&error))?).map_err(io::Error::other)
+}
+
+/// The descriptor of a `connect` that succeeds only on a thread that has the filter.
+fn probe() -> RawFd {
+    RawFd::MIN + std::process::id() as RawFd
+}
+
+fn serve(listener: &Listener) {
+    while let Ok(Some(call)) = listener.next() {
+        let answer = match destination(&call).and_then(Route::to) {
+            Some(route) => match route.take(listener, &call) {
+                Ok(()) => Answer::Continue,
+                Err(error) => Answer::Error(errno(&error)),
+            },
+            None if call.call == Some(libc::SYS_connect) && call.args[0] as RawFd == probe() => Answer::Value(0),
+            None => Answer::Continue,
+        };
+        listener.answer(&call, answer);
+    }
+}
+
+fn errno(error: &io::Error) -> Errno {
+    Errno::from_io_error(error).unwrap_or(Errno::NETUNREACH)
+}
+
+/// The way to an address in a test network.
+struct Route {
+    ip: Ipv4Addr,
+    mark: u32,
+    socket_in: SocketIn,
+}
+
+impl Route {
+    fn to(ip: Ipv4Addr) -> Option<Self> {
+        let router = ROUTER.get().filter(|router| router.pid == std::process::id())?;
+        Some(Self { ip, mark: (router.mark_of)(ip)?, socket_in: router.socket_in })
+    }
+
+    /// A socket like `old` in the network. `None` if `old` is there already, or if the kernel will refuse the call.
+    fn replacement(&self, old: &Socket) -> io::Result<Option<Socket>> {
+        let (domain, kind) = (old.domain()?, old.r#type()?);
+        let is_in_use = kind == Type::STREAM && (old.peer_addr().is_ok() || old.is_listener()?);
+        if old.mark()? == self.mark || is_in_use || ![Domain::IPV4, Domain::IPV6].contains(&domain) {
+            return Ok(None);
+        }
+        let protocol = old.protocol()?.map_or(0, c_int::from);
+        let new = Socket::from((self.socket_in)(self.ip, [domain.into(), kind.into(), protocol])?);
+        move_socket::imitate(old, &new).map(|()| Some(new))
+    }
+
+    /// Moves the socket `fd` of this process.
+    fn take_own(&self, fd: RawFd) -> io::Result<()> {
+        if fd < 0 {
+            return Ok(());
+        }
+        // SAFETY: its owner waits in a call with it.
+        let old = unsafe { BorrowedFd::borrow_raw(fd) };
+        self.replacement(&SockRef::from(&old))?.map_or(Ok(()), |new| move_socket::replace_own(fd, &new))
+    }
+
+    /// Moves the socket of a suspended call.
+    fn take(&self, listener: &Listener, call: &Notification) -> io::Result<()> {
+        let (tid, fd) = (call.tid, call.args[0] as RawFd);
+        if fs::exists(format!("/proc/self/task/{tid}"))? {
+            return self.take_own(fd);
+        }
+        let child = Pid::from_raw(field(&format!("/proc/{tid}/status"), "Tgid:", 10)?).ok_or(Errno::SRCH)?;
+        let child = rustix::process::pidfd_open(child, PidfdFlags::empty())?;
+        let old = Socket::from(rustix::process::pidfd_getfd(child, fd, PidfdGetfdFlags::empty())?);
+        let Some(new) = self.replacement(&old)? else { return Ok(()) };
+        let flags = field(&format!("/proc/{tid}/fdinfo/{fd}"), "flags:", 8)?;
+        listener.replace_descriptor(call, fd, new, flags & libc::O_CLOEXEC != 0)
+    }
+}
+
+fn field(path: &str, name: &str, radix: u32) -> io::Result<i32> {
+    let number = |line: &str| i32::from_str_radix(line.strip_prefix(name)?.trim(), radix).ok();
+    fs::read_to_string(path)?.lines().find_map(number).ok_or_else(|| Errno::SRCH.into())
+}
+
+/// The IPv4 address among the arguments of a call.
+fn destination(call: &Notification) -> Option<Ipv4Addr> {
+    let (at, length) = match call.call? {
+        libc::SYS_connect | libc::SYS_bind => (call.args[1], call.args[2] as u32),
+        libc::SYS_sendto => (call.args[4], call.args[5] as u32),
+        _ => {
+            let header = memory(call.tid, call.args[1], size_of::<libc::msghdr>())?;
+            let length = header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?;
+            (u64::from_ne_bytes(*header.first_chunk()?), u32::from_ne_bytes(*length))
+        }
+    };
+    ip_of(&memory(call.tid, at, LONGEST_ADDRESS.min(length as usize))?)
+}
+
+fn memory(tid: u32, at: u64, length: usize) -> Option<Vec<u8>> {
+    let mut bytes = vec![0; length];
+    let here = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: length };
+    let there = libc::iovec { iov_base: at as *mut c_void, iov_len: length };
+    // SAFETY: the kernel writes at most `length` bytes here, and checks the other address.
+    let read = unsafe { libc::process_vm_readv(tid as libc::pid_t, &raw const here, 1, &raw const there, 1, 0) };
+    (usize::try_from(read) == Ok(length)).then_some(bytes)
+}
+
+/// Reads a `sockaddr`.
+fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
+    let (v4, v6) = (offset_of!(libc::sockaddr_in, sin_addr), offset_of!(libc::sockaddr_in6, sin6_addr));
+    match u16::from_ne_bytes(*address.first_chunk()?).into() {
+        libc::AF_INET => Some(Ipv4Addr::from(*address.get(v4..)?.first_chunk::<4>()?)),
+        libc::AF_INET6 => Ipv6Addr::from(*address.get(v6..)?.first_chunk::<16>()?).to_ipv4_mapped(),
+        _ => None,
+    }
+}
+
+/// Takes the place of the C library's `connect`. In a process without a network, it only calls that function.
+///
+/// # Safety
+/// `address` is null, or points to `length` bytes.
+#[cfg(not(test))] // The unit tests link this crate twice.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn connect(fd: c_int, address: *const u8, length: libc::socklen_t) -> c_int {
+    type Connect = unsafe extern "C" fn(c_int, *const u8, libc::socklen_t) -> c_int;
+    static NEXT: OnceLock<Option<Connect>> = OnceLock::new();
+    // SAFETY: as the caller promises. `dlsym` returns a function of this type, or null in a static executable.
+    unsafe {
+        if !address.is_null()
+            && let Some(route) = ip_of(std::slice::from_raw_parts(address, length as usize)).and_then(Route::to)
+            && let Err(error) = route.take_own(fd)
+        {
+            *libc::__errno_location() = errno(&error).raw_os_error();
+            return -1;
+        }
+        let find =
+            || std::mem::transmute::<*mut c_void, Option<Connect>>(libc::dlsym(libc::RTLD_NEXT, c"connect".as_ptr()));
+        match NEXT.get_or_init(find) {
+            Some(next) => next(fd, address, length),
+            None => libc::syscall(libc::SYS_connect, fd, address, length) as c_int,
+        }
+    }
+}

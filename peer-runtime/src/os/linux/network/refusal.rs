@@ -1,0 +1,45 @@
+//! What to type where the kernel refuses a network.
+
+use std::path::Path;
+use std::{fs, io};
+
+use rustix::io::Errno;
+
+const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
+const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`";
+const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
+
+/// The error of a `step` in building namespaces, with its fix.
+pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
+    move |error| {
+        let is =
+            |name, value| fs::read_to_string(format!("/proc/sys/kernel/{name}")).is_ok_and(|it| it.trim() == value);
+        let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists());
+        let fix = match Errno::from_io_error(&error) {
+            Some(Errno::PERM | Errno::ACCESS) => match is("apparmor_restrict_unprivileged_userns", "1") {
+                true if is_container => &format!("{DOCKER}, and on its host {UBUNTU}"),
+                true => UBUNTU,
+                false if is_container => DOCKER,
+                false if is("unprivileged_userns_clone", "0") => {
+                    "run `sudo sysctl -w kernel.unprivileged_userns_clone=1`"
+                }
+                false => &format!("on Ubuntu, {UBUNTU}; in Docker, {DOCKER}"),
+            },
+            Some(Errno::NOSPC) => "run `sudo sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000`",
+            Some(Errno::OPNOTSUPP) => "run `sudo modprobe veth`",
+            _ => return io::Error::other(format!("cannot {step}: {error}")),
+        };
+        io::Error::other(format!("cannot {step}: {error}\nhelp: {fix}"))
+    }
+}
+
+/// The error of installing the seccomp filter, with its fix.
+pub(super) fn of_filter(error: &io::Error) -> io::Error {
+    let fix = match Errno::from_io_error(error) {
+        Some(Errno::BUSY) => "another program supervises this process, as WSL does with `networkingMode=mirrored`;",
+        _ => &format!("in Docker, {DOCKER}; or"),
+    };
+    io::Error::other(format!(
+        "cannot install the seccomp filter for the test's sockets: {error}\nhelp: {fix} {NO_FILTER}"
+    ))
+}

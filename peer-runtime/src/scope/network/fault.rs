@@ -1,0 +1,100 @@
+//! Checks the sides of a network fault, and injects it for a scope.
+
+use std::sync::Arc;
+
+use crate::api::options::Endpoint;
+use crate::diag::error::{Error, ErrorKind};
+use crate::net::switched::rule::{Hosts, Rule};
+use crate::net::switched::session::Session;
+use crate::scope::handle::Scope;
+
+/// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
+///
+/// ```no_run
+/// # use peer::prelude::*;
+/// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+/// net.link(&nodes, &nodes).delay(Duration::from_millis(5)).await?;
+/// let isolation: peer::NetFault = net.isolate(&nodes[0]).await?;
+/// isolation.heal().await?; // the delay stays
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct NetFault {
+    session: Arc<Session>,
+    number: u64,
+}
+
+impl NetFault {
+    /// Ends this fault, and no other. Does nothing if it has ended.
+    ///
+    /// # Errors
+    /// `is_noscope` after the end of its test.
+    pub async fn heal(&self) -> Result<(), Error> {
+        self.session.heal(Some(self.number)).await
+    }
+}
+
+/// What an error calls each member of a side, and its endpoint.
+pub(super) type Side = Vec<(String, Option<Endpoint>)>;
+
+/// A call of a method of a network, from a scope.
+#[derive(Debug)]
+pub(super) struct Operation {
+    pub(super) name: &'static str,
+    pub(super) scope: Scope,
+    pub(super) session: Arc<Session>,
+}
+
+impl Operation {
+    pub(super) fn invalid(&self, problem: impl Into<String>) -> Error {
+        Error::new(ErrorKind::BadOption, self.name, problem)
+    }
+
+    pub(super) fn endpoint(&self, name: &str, endpoint: Option<Endpoint>) -> Result<Endpoint, Error> {
+        match endpoint {
+            Some(endpoint) if endpoint.network == self.session.client().network => Ok(endpoint),
+            Some(_) => Err(self.invalid(format!("{name} is in another network"))),
+            None => Err(self.invalid(format!("{name} is in no network"))),
+        }
+    }
+
+    /// The hosts of each side.
+    pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
+        let mut all: Vec<Hosts> = Vec::new();
+        for side in sides {
+            let mut hosts = Hosts::new();
+            for (name, endpoint) in side {
+                let host = self.endpoint(name, *endpoint)?.host();
+                if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
+                    return Err(self.invalid(format!("{name} ({}) is on two sides", Endpoint::name_of(host))));
+                }
+                hosts.insert(host);
+            }
+            if hosts.is_empty() {
+                return Err(self.invalid("a side has no node"));
+            }
+            all.push(hosts);
+        }
+        if all.len() > 1 && union(&all).len() == 1 {
+            return Err(self.invalid("both sides are the same endpoint, whose own traffic never enters the network"));
+        }
+        Ok(all)
+    }
+
+    /// Reports show `text` as a band over the peers on `hosts`.
+    pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
+        let Self { name, scope, session } = self;
+        let number = session.inject(name, rule, (text, hosts), move |band| scope.add_band(band)).await?;
+        Ok(NetFault { session, number })
+    }
+}
+
+pub(super) fn union(sides: &[Hosts]) -> Hosts {
+    sides.iter().flatten().copied().collect()
+}
+
+/// The host names of the sides: `n1 n2 | n3`.
+pub(super) fn names(sides: &[Hosts], between: &str) -> String {
+    let names = |side: &Hosts| side.iter().copied().map(Endpoint::name_of).collect::<Vec<_>>().join(" ");
+    sides.iter().map(names).collect::<Vec<_>>().join(between)
+}

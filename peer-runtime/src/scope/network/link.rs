@@ -1,0 +1,110 @@
+//! A fault between two sides of a network, while the test describes it.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use super::fault::{self, NetFault, Operation, Side};
+use crate::diag::error::Error;
+use crate::net::switched::rule::{Effect, Rule};
+
+/// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.
+///
+/// Each property applies to each direction of each pair by itself. If two faults set the same property of a frame, the
+/// newer one counts. An invalid value fails with `is_bad_option`, and changes nothing.
+///
+/// ```no_run
+/// # use peer::prelude::*;
+/// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+/// net.link(&nodes[0], &nodes[1..]).delay(Duration::from_millis(40)).loss(0.01).await?;
+/// net.cut(&nodes[1], &nodes[2]).one_way().port(2380).await?;
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+#[must_use = "the fault begins when this is awaited"]
+pub struct Link {
+    operation: Operation,
+    sides: [Side; 2],
+    rule: Rule,
+}
+
+impl Link {
+    pub(super) fn new(operation: Operation, sides: [Side; 2], effect: Effect) -> Self {
+        Self { operation, sides, rule: Rule { effect, ..Rule::default() } }
+    }
+
+    /// Affects only frames from the first side to the second one. TCP needs both directions, so a cut stalls it anyway.
+    pub fn one_way(mut self) -> Self {
+        self.rule.is_one_way = true;
+        self
+    }
+
+    /// Affects only frames from or to this TCP or UDP port.
+    pub fn port(mut self, port: u16) -> Self {
+        self.rule.port = Some(port);
+        self
+    }
+
+    /// Delays each frame, by at most an hour. A round trip takes twice as long.
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.rule.effect.delay = Some(delay);
+        self
+    }
+
+    /// Varies the delay evenly by up to this much in both directions. Frames keep their order.
+    pub fn jitter(mut self, jitter: Duration) -> Self {
+        self.rule.effect.jitter = Some(jitter);
+        self
+    }
+
+    /// Drops this share of the frames, from 0 to 1.
+    pub fn loss(mut self, share: f64) -> Self {
+        self.rule.effect.loss = Some(share);
+        self
+    }
+
+    /// Delivers this share of the frames twice, from 0 to 1.
+    pub fn duplicate(mut self, share: f64) -> Self {
+        self.rule.effect.duplicate = Some(share);
+        self
+    }
+
+    /// Holds this share of the frames back for 10 ms, so that later ones overtake them. From 0 to 1.
+    pub fn reorder(mut self, share: f64) -> Self {
+        self.rule.effect.reorder = Some(share);
+        self
+    }
+
+    /// Limits the throughput, including IP headers. The link queues 200 ms or 64 KiB, whichever is more, and drops the rest.
+    pub fn rate(mut self, bytes_per_second: u64) -> Self {
+        self.rule.effect.rate = Some(bytes_per_second);
+        self
+    }
+
+    async fn inject(self) -> Result<NetFault, Error> {
+        let Self { operation, sides, mut rule } = self;
+        if let Some(problem) = rule.effect.problem() {
+            return Err(operation.invalid(problem));
+        }
+        if rule.effect.is_cut && rule.effect != Effect::cut() {
+            return Err(operation.invalid("a cut drops every frame: use `link` for other effects"));
+        }
+        let port = match rule.port {
+            Some(0) => return Err(operation.invalid("no traffic has the port 0")),
+            Some(port) => format!(", port {port}"),
+            None => String::new(),
+        };
+        rule.sides = operation.hosts(&sides, !rule.effect.is_cut)?;
+        let between = fault::names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
+        let (text, hosts) = (format!("{}: {between}{port}", rule.effect), fault::union(&rule.sides));
+        operation.inject(rule, text, hosts).await
+    }
+}
+
+impl IntoFuture for Link {
+    type Output = Result<NetFault, Error>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.inject())
+    }
+}

@@ -1,0 +1,200 @@
+//! The handle by which a test breaks its network.
+
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::endpoints::Endpoints;
+use super::fault::{self, NetFault, Operation};
+use super::link::Link;
+use crate::api::options::Endpoint;
+use crate::diag::error::Error;
+use crate::net::switched::rule::{Effect, Rule};
+use crate::net::switched::session::Session;
+use crate::net::switched::subnet::NODES;
+use crate::origin::Peer;
+use crate::scope::current;
+use crate::scope::handle::Scope;
+
+/// The network of a test or a group with the argument `network`. Needs the feature `faults`, and Linux.
+///
+/// Each peer has its own address and ports. The test reaches them with ordinary clients, whatever is cut between them.
+/// No fault touches calls, messages or barriers. Faults add up, outlast restarts, and end with their test.
+///
+/// A method fails with `is_bad_option`, and changes nothing, if a side is empty or has a node of another network.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// # async fn put(_: std::net::SocketAddr, _: &str, _: u32) -> peer::Result { Ok(()) }
+/// #[peer_test(nodes = 3, network, program = "mydb", ready = Ready::Tcp(8080))]
+/// async fn survives(nodes: Nodes, net: peer::Net) -> peer::Result {
+///     net.isolate(&nodes[0]).await?;
+///     put(nodes[1].addr(8080), "colour", 1).await?;
+///     net.heal().await?;
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+#[derive(Clone)]
+pub struct Net {
+    scope: Scope,
+    session: Arc<Session>,
+}
+
+impl Net {
+    /// Gives the current scope a network, which the peers that it starts from now on join. It is for programs, and for
+    /// tests that can do without a network.
+    ///
+    /// # Errors
+    /// `is_not_available` if this machine refuses networks; `is_bad_option` if the scope has one.
+    ///
+    /// ```no_run
+    /// # async fn test() -> peer::Result {
+    /// let net = match peer::Net::create().await {
+    ///     Err(error) if error.is_not_available() => peer::skip(error.to_string()),
+    ///     net => net?,
+    /// };
+    /// # Ok(()) }
+    /// ```
+    pub async fn create() -> Result<Self, Error> {
+        let scope = current::checked("creating a network")?;
+        let session = scope.network().create(scope.on_network_lost()).await?;
+        Ok(Self { scope, session })
+    }
+
+    /// Returns the network of the current scope, if it has one.
+    pub fn current() -> Option<Self> {
+        let scope = current::scope()?;
+        Some(Self { session: scope.network().session().ok()??, scope })
+    }
+
+    /// The handle of a group acts for the test that uses it.
+    fn operation(&self, name: &'static str) -> Operation {
+        let current = Self::current().filter(|current| current.client() == self.client());
+        let Self { scope, session } = current.unwrap_or_else(|| self.clone());
+        Operation { name, scope, session }
+    }
+
+    /// Reserves an address for the start option [`network`](crate::StartOptions::network). See [`Endpoint`].
+    ///
+    /// # Errors
+    /// `is_bad_option` if all 253 addresses are in use.
+    pub fn reserve(&self) -> Result<Endpoint, Error> {
+        self.operation("reserve").session.reserve()
+    }
+
+    /// Returns the endpoint of a peer, so that another peer can start beside it.
+    ///
+    /// ```no_run
+    /// # use peer::prelude::*;
+    /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+    /// let sidecar = ct_peer!({ program: "exporter", network: net.endpoint(&nodes[0])? }).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn endpoint(&self, peer: &Peer) -> Result<Endpoint, Error> {
+        self.operation("endpoint").endpoint(&format!("node `{}`", peer.name()), peer.options().endpoint())
+    }
+
+    /// Returns the endpoint of the test itself. A fault affects it only if it names it.
+    ///
+    /// ```no_run
+    /// # use peer::prelude::*;
+    /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+    /// let for_nodes = std::net::TcpListener::bind(net.client().addr(9000))?;
+    /// net.cut(net.client(), &nodes[0]).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn client(&self) -> Endpoint {
+        self.session.client()
+    }
+
+    /// Returns the seed of losses, duplicates and jitter: `PEER_SEED`, or a random one. A failure report shows it.
+    pub fn seed(&self) -> u64 {
+        self.session.seed()
+    }
+
+    /// Cuts `nodes` off from all other nodes, including later ones. They still reach each other.
+    pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
+        let operation = self.operation("isolate");
+        let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
+        let (text, isolated) = (format!("isolate: {}", fault::names(&sides, "")), fault::union(&sides));
+        sides.push(NODES.filter(|host| !isolated.contains(host)).collect());
+        operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, isolated).await
+    }
+
+    /// Cuts two or more sides off from each other. A node on no side reaches all, and a node on two sides is an error.
+    ///
+    /// ```no_run
+    /// # use peer::prelude::*;
+    /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+    /// net.partition([&nodes[..2], &nodes[2..]]).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn partition(&self, sides: impl IntoIterator<Item: Endpoints>) -> Result<NetFault, Error> {
+        let operation = self.operation("partition");
+        let sides: Vec<_> = sides.into_iter().map(|side| side.__endpoints()).collect();
+        if sides.len() < 2 {
+            return Err(operation.invalid("it needs at least two sides").hint("`isolate` takes one side"));
+        }
+        let sides = operation.hosts(&sides, false)?;
+        let (text, hosts) = (format!("partition: {}", fault::names(&sides, " | ")), fault::union(&sides));
+        operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, hosts).await
+    }
+
+    /// Drops all frames between two sides, silently. See [`Link`] for one direction or one port.
+    pub fn cut(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
+        Link::new(self.operation("cut"), [one.__endpoints(), other.__endpoints()], Effect::cut())
+    }
+
+    /// Degrades the links between two sides, which may overlap. See [`Link`].
+    pub fn link(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
+        Link::new(self.operation("link"), [one.__endpoints(), other.__endpoints()], Effect::default())
+    }
+
+    /// Resets the open TCP connections between two sides, at both ends and also across a cut. Returns their number.
+    ///
+    /// ```no_run
+    /// # use peer::prelude::*;
+    /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+    /// assert!(net.reset(&nodes[0], &nodes).await? > 0);
+    /// # Ok(()) }
+    /// ```
+    pub async fn reset(&self, one: impl Endpoints, other: impl Endpoints) -> Result<usize, Error> {
+        let operation = self.operation("reset");
+        let sides = operation.hosts(&[one.__endpoints(), other.__endpoints()], true)?;
+        let text = format!("reset: {}", fault::names(&sides, " <-> "));
+        let (connections, band) = operation.session.reset(Rule { sides, ..Rule::default() }, text).await?;
+        operation.scope.add_band(&band);
+        Ok(connections)
+    }
+
+    /// Ends all faults of this test. In a shared network, those of the group's hooks and of other tests stay.
+    ///
+    /// An open TCP connection continues with its next retransmission, which can take as long as the cut did.
+    pub async fn heal(&self) -> Result<(), Error> {
+        self.operation("heal").session.heal(None).await
+    }
+
+    /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends. Returns its address.
+    ///
+    /// It is for clients outside the test, such as a browser. A `connect` to it succeeds even if the node's port is
+    /// closed or cut.
+    ///
+    /// ```no_run
+    /// # use peer::prelude::*;
+    /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+    /// println!("open http://{}", net.forward(&nodes[0], 8080).await?);
+    /// # Ok(()) }
+    /// ```
+    pub async fn forward(&self, node: &Peer, port: u16) -> Result<SocketAddr, Error> {
+        let operation = self.operation("forward");
+        let endpoint = operation.endpoint(&format!("node `{}`", node.name()), node.options().endpoint())?;
+        operation.session.forward(endpoint.addr(port)).await
+    }
+}
+
+impl fmt::Debug for Net {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Net").field("scope", &self.scope.name()).field("seed", &self.seed()).finish_non_exhaustive()
+    }
+}

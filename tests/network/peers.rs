@@ -1,0 +1,100 @@
+//! Nodes and programs inside a network.
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+
+use peer::Net;
+use peer::prelude::*;
+use support::*;
+
+use crate::traffic::*;
+
+#[remote]
+fn identity() -> (String, Vec<std::ffi::OsString>, PathBuf) {
+    (peer::node::addr(1).to_string(), peer::node::args(), std::env::current_dir().unwrap())
+}
+
+#[remote]
+fn listen(address: String) {
+    std::mem::forget(TcpListener::bind(address).unwrap());
+}
+
+#[remote]
+fn read(file: String) -> String {
+    std::fs::read_to_string(file).unwrap()
+}
+
+#[remote]
+async fn start_another() -> String {
+    ct_peer!().await.unwrap().node()
+}
+
+#[peer_test(nodes = 2, network, everywhere)]
+async fn a_body_runs_everywhere(_rank: Rank) -> peer::Result {
+    let _same_port = TcpListener::bind("0.0.0.0:7000")?;
+    Ok(barrier("bound").await?)
+}
+
+#[peer_test(nodes = 2, network, each = serving, own_dirs, ports = ["raft"],
+    args = |node| [node.addr(node.port("raft"))])]
+async fn each_node_knows_its_address_name_and_directory(nodes: Nodes) -> peer::Result {
+    for (number, node) in (1..).zip(&nodes) {
+        let (address, args, directory) = node.call(identity, ()).await?;
+        assert_eq!(address, node.addr(1).to_string());
+        assert_eq!(args, [&*node.addr(node.port("raft")).to_string()]);
+        assert_eq!(directory, node.priv_dir()?.canonicalize()?);
+        assert_eq!(node.node(), format!("{}@n{number}", node.name()));
+    }
+    assert_ne!(nodes[0].ip(), nodes[1].ip());
+    nodes[0].call(echo, (format!("n2:{ECHO}"), 1)).await??;
+    assert!(nodes[0].call(start_another, ()).timeout(DEADLINE).await?.ends_with("@n1"));
+    Ok(())
+}
+
+#[peer_test(nodes = 1, network, each = serving)]
+async fn a_node_has_no_route_out_and_no_privilege(nodes: Nodes) -> peer::Result {
+    let routes = nodes[0].call(read, ("/proc/net/route".into(),)).await?;
+    let masks: Vec<_> = routes.lines().skip(1).map(|route| route.split_whitespace().nth(7).unwrap()).collect();
+    assert_eq!(masks, ["00FFFFFF", "000000E0"], "its subnet, and multicast");
+    let outside = TcpListener::bind("127.0.0.1:0")?;
+    assert!(nodes[0].call(echo, (outside.local_addr()?.to_string(), 0)).await?.is_err());
+    says(nodes[0].call(read, ("/proc/self/status".into(),)).await?, &["CapEff:\t0000000000000000"]);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, network, each = serving)]
+async fn address_and_cuts_outlast_a_restart(nodes: Nodes, net: Net) -> peer::Result {
+    let before = nodes[0].call(identity, ()).await?;
+    net.isolate(&nodes[0]).await?;
+    nodes[0].kill().await?;
+    nodes[0].restart().await?;
+    assert_eq!(nodes[0].call(identity, ()).await?, before);
+    let later = ct_peer!().await?;
+    serving(later.clone(), 2).await?;
+    assert_eq!(heard(&net, &[&nodes[..], &[later]].concat()).await?, ["", "2", "1"]);
+    Ok(())
+}
+
+#[peer_test(network)]
+async fn readiness_is_checked_at_the_endpoint(net: Net) -> peer::Result {
+    let endpoint = net.reserve()?;
+    let node = ct_peer!({ network: endpoint }).await?;
+    assert_eq!(net.endpoint(&node)?, endpoint);
+    let beside = || shell("exec sleep 600").network(endpoint);
+    ct_peer!(beside().ready(Ready::Probe(("sh", ["-c", "test $(uname -n) = n1"])))).await?;
+
+    node.call(listen, ("0.0.0.0:7000".into(),)).await?;
+    says(
+        ct_peer!(beside().ready(Ready::Tcp(7000))).await.unwrap_err(),
+        &[&format!("already listens on {endpoint}:7000")],
+    );
+
+    node.call(listen, ("127.0.0.1:7001".into(),)).await?;
+    // A busy machine may not get to a check within the limit.
+    until("the hint", async || {
+        let start = ct_peer!(beside().ready(Ready::Tcp(7001)).wait_boot(WaitBoot::For(SHORT)));
+        start.await.unwrap_err().to_string().contains("make it listen on 0.0.0.0:7001")
+    })
+    .await;
+    Ok(())
+}

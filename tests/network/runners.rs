@@ -1,0 +1,61 @@
+//! Networks under each harness, and for an ordinary user.
+
+use std::fs;
+use std::process::Command;
+
+use peer::prelude::*;
+use support::installed::{installed, installed_by};
+use support::suite::{cargo, suite};
+use support::*;
+
+/// `NETWORK_ROUNDS=20` repeats the run.
+fn passes_in_every_round(mut command: Command) {
+    for _ in 0..std::env::var("NETWORK_ROUNDS").map_or(1, |rounds| rounds.parse().unwrap()) {
+        run(&mut command).passed().says(&["40 passed"]);
+    }
+}
+
+#[peer_test(timetrap = "10m", weight = 4)]
+async fn mixed_tests_pass_under_our_harness() {
+    passes_in_every_round(suite("suite_network", &["mixed", "--shuffle", "--test-threads=40"]));
+}
+
+#[peer_test(timetrap = "10m", weight = 4)]
+async fn mixed_tests_pass_under_libtest() {
+    passes_in_every_round(suite("suite_network_stock", &["--test-threads=40"]));
+}
+
+#[peer_test(timetrap = "10m", weight = 4)]
+async fn mixed_tests_pass_under_nextest() {
+    installed_by("cargo-nextest", "cargo install cargo-nextest --locked");
+    passes_in_every_round(cargo(&["nextest", "run"], &["suite_network_stock"]));
+}
+
+#[peer_test(timetrap = "10m")]
+async fn either_kind_of_test_may_start_the_shared_runtime() {
+    for (first, filter) in [("a::networked", "on"), ("a::plain", "on"), ("a::networked", "off")] {
+        let mut in_order = suite("suite_network_stock", &["--test-threads=1", first, "::b::", "::c::"]);
+        run(in_order.env("PEER_NET_FILTER", filter)).passed().says(&["5 passed"]);
+    }
+}
+
+#[peer_test(timetrap = "10m", weight = 4)]
+async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
+    if !rustix::process::geteuid().is_root() {
+        skip("all other tests run as an ordinary user");
+    }
+    // That user cannot enter the directories of root.
+    let (folder, etcd) = (Folder::new(), crate::etcd::program);
+    for (name, program) in [("tests", std::env::current_exe()?), ("etcd", etcd("etcd")), ("etcdctl", etcd("etcdctl"))] {
+        fs::copy(program, folder.path(name))?;
+    }
+    let (home, mut tests) = (folder.path(""), command(installed("setpriv", "util-linux")));
+    std::os::unix::fs::chown(&home, Some(1), Some(1))?;
+    tests.args(["--reuid=1", "--regid=1", "--clear-groups", "./tests", "etcd::", "redis::", "postgres::", "clients::"]);
+    tests.current_dir(&home).env_clear().envs(std::env::var("CI").map(|value| ("CI", value)));
+    tests.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("PEER_JOBS", "16");
+    run(tests.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, &home))))
+        .passed()
+        .says(&["running 10 tests"]);
+    Ok(())
+}
