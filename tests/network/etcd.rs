@@ -24,11 +24,11 @@ fn arguments(node: &Member) -> Vec<String> {
 
 fn etcdctl(node: &Peer, args: &[&str]) -> Ran {
     let endpoint = format!("--endpoints={}", node.addr(2379));
-    run(command(program("etcdctl")).args([&endpoint, "--command-timeout=1s"]).args(args))
+    run(command(program("etcdctl")).env("NO_PROXY", "*").args([&endpoint, "--command-timeout=1s"]).args(args))
 }
 
 #[peer_test(nodes = 3, network, own_dirs, program = |_| program("etcd"), args = |node| arguments(node),
-    ready = Ready::Tcp(2379), wait_boot = WaitBoot::For(DEADLINE), timetrap = "3m")]
+    env = [("NO_PROXY", "*")], ready = Ready::Tcp(2379), wait_boot = WaitBoot::For(DEADLINE), timetrap = "3m")]
 async fn only_a_serializable_read_is_stale(nodes: Nodes, net: Net) -> peer::Result {
     let get = |consistency| etcdctl(&nodes[0], &["get", "colour", "--print-value-only", "--consistency", consistency]);
     until("a leader", async || etcdctl(&nodes[1], &["put", "colour", "old"]).code == Some(0)).await;

@@ -66,6 +66,7 @@ async fn a_node_has_no_route_out_and_no_privilege(nodes: Nodes) -> peer::Result 
 async fn address_and_cuts_outlast_a_restart(nodes: Nodes, net: Net) -> peer::Result {
     let before = nodes[0].call(identity, ()).await?;
     net.isolate(&nodes[0]).await?;
+    nodes[0].pause().await?;
     nodes[0].kill().await?;
     nodes[0].restart().await?;
     assert_eq!(nodes[0].call(identity, ()).await?, before);
@@ -80,7 +81,7 @@ async fn readiness_is_checked_at_the_endpoint(net: Net) -> peer::Result {
     let endpoint = net.reserve()?;
     let node = ct_peer!({ network: endpoint }).await?;
     assert_eq!(net.endpoint(&node)?, endpoint);
-    let beside = || shell("exec sleep 600").network(endpoint);
+    let beside = || StartOptions::new().program(("sleep", ["600"])).network(endpoint);
     ct_peer!(beside().ready(Ready::Probe(("sh", ["-c", "test $(uname -n) = n1"])))).await?;
 
     node.call(listen, ("0.0.0.0:7000".into(),)).await?;

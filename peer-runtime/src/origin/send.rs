@@ -154,7 +154,8 @@ impl PeerShared {
 
     /// The name of its host, if that is not this machine.
     pub(super) fn other_host(&self) -> Option<&str> {
-        let host = &self.hello.get()?.host;
+        // A peer in a network has a host name of its own.
+        let host = &self.hello.get().filter(|_| self.options.endpoint().is_none())?.host;
         (*host != name::short_host() && *host != name::full_host()).then_some(host)
     }
 

@@ -74,6 +74,7 @@ impl FromInputs<'_> for Nodes {
 }
 
 #[cfg(feature = "faults")]
+#[diagnostic::do_not_recommend]
 impl FromInputs<'_> for crate::scope::network::Net {
     const REQUIRES: Requirement = Requirement::Network;
 

@@ -27,6 +27,9 @@ pub(super) fn notes(traffic: &Traffic, idle: &[&str]) -> Vec<String> {
 
 pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool) -> String {
     let since = if is_own { "" } else { " since its group began" };
+    if traffic.pairs.is_empty() {
+        return format!("the network {subnet} carried no frames{since}");
+    }
     format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS).trim_end())
 }
 
