@@ -164,11 +164,26 @@ pub fn signal(name: &str, pid: u32) {
 /// Completes when the process `pid` has ended.
 pub async fn ended(pid: u32) {
     let raw = Pid::from_raw(i32::try_from(pid).unwrap()).unwrap();
-    let Ok(pidfd) = pidfd_open(raw, PidfdFlags::empty()) else { return };
+    let pidfd = match pidfd_open(raw, PidfdFlags::empty()) {
+        Ok(pidfd) => pidfd,
+        Err(rustix::io::Errno::NOSYS) => return ended_without_pidfd(pid).await,
+        Err(_) => return,
+    };
     #[expect(deprecated, reason = "it is sound for an `OwnedFd`, and its replacement is unsafe")]
     let pidfd: AsyncFd<OwnedFd> = AsyncFd::with_interest(pidfd, Interest::READABLE).unwrap();
     let ended = tokio::time::timeout(DEADLINE, pidfd.readable()).await;
     assert!(ended.is_ok(), "process {pid} is still alive");
+}
+
+/// `.ci/platforms` refuses pidfds, so no event reports the end.
+async fn ended_without_pidfd(pid: u32) {
+    let is_zombie = |status: String| status.contains("State:\tZ") && status.contains("Threads:\t1\n");
+    let has_ended = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok().is_none_or(is_zombie);
+    let (begin, mut interval) = (std::time::Instant::now(), tokio::time::interval(Duration::from_millis(5)));
+    while !has_ended() {
+        assert!(begin.elapsed() < DEADLINE, "process {pid} is still alive");
+        interval.tick().await;
+    }
 }
 
 /// The root of the repository.

@@ -1,0 +1,41 @@
+//! A server that uses all that `peer` offers on Windows, too.
+
+use std::net::TcpListener;
+
+use peer::node;
+use peer::prelude::*;
+
+#[remote]
+fn describe(to: peer::Address<String>) -> peer::Result<u16> {
+    to.send(format!("{} {:?} {}", node::is_node(), node::args(), node::ip()));
+    Ok("7".parse()?)
+}
+
+#[remote]
+async fn echo() -> peer::Result {
+    let text = mailbox::<String>("in").recv().await?;
+    node::origin().ok_or("no origin")?.send("out", text);
+    Ok(())
+}
+
+#[remote]
+async fn halt_when_stopped() {
+    node::stopping().await;
+    node::halt(0)
+}
+
+#[remote]
+fn crash() {
+    // SAFETY: none. The test is about the crash.
+    unsafe { *std::hint::black_box(8 as *mut u8) = 1 }; // the crash
+}
+
+fn main() -> peer::Result {
+    let node = node::enter_booting();
+    let listener = TcpListener::bind(node::addr(0))?;
+    node::on_stop(|| println!("{} stops", node::name()));
+    println!("arguments: {:?}", std::env::args().skip(1).collect::<Vec<_>>());
+    node.started();
+    listener.incoming().for_each(drop);
+    Ok(())
+}

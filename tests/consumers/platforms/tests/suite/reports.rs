@@ -1,0 +1,106 @@
+//! What a report says about a panic, a crash and a deadlock.
+
+use std::sync::{Barrier, Mutex};
+
+use peer::prelude::*;
+
+use crate::child::{self, SERVER, is_portable};
+
+const OWN: (&str, &str) = ("reports.rs", include_str!("reports.rs"));
+const MAIN: (&str, &str) = ("main.rs", include_str!("../../src/main.rs"));
+
+/// The source location of the line that ends with this comment.
+fn line((file, source): (&str, &str), comment: &str) -> String {
+    format!("{file}:{}:", source.lines().position(|line| line.ends_with(comment)).unwrap() + 1)
+}
+
+/// Runs a test that must fail and leave a bundle.
+fn report(test: &str) -> peer::Result<String> {
+    let mut command = child::command(&format!("reports::{test}"));
+    let output = command.env("PEER_DUMP_DIR", priv_dir()?).env("XDG_RUNTIME_DIR", priv_dir()?).output()?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    let bundle = text.lines().find_map(|line| line.split_once("its bundle: "));
+    assert!(!output.status.success() && bundle.is_some_and(|(_, page)| std::fs::exists(page).unwrap()), "{text}");
+    Ok(text)
+}
+
+#[peer_test]
+async fn a_panic_has_its_line() -> peer::Result {
+    let text = report("panicking")?;
+    assert!(text.contains(&line(OWN, "// the panic")), "{text}");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_crash_has_its_signal_and_with_glibc_its_line() -> peer::Result {
+    for (test, source) in [("crashing_node", OWN), ("crashing_server", MAIN)] {
+        let text = report(test)?;
+        assert!(text.contains("(SIGSEGV)"), "{text}");
+        assert_eq!(text.contains(&line(source, "// the crash")), !is_portable(), "{text}");
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
+    let text = report("deadlocking")?;
+    let is_explained = text.contains("has a deadlock") && text.contains(&line(OWN, "// the deadlock"));
+    assert!(text.contains("take_a_lock") && is_explained != is_portable(), "{text}");
+    Ok(())
+}
+
+#[remote]
+fn give_up() {
+    panic!("no space left"); // the panic
+}
+
+#[remote]
+fn crash() {
+    // SAFETY: none. `strlen` saves no return address, so on aarch64 only the link register leads here.
+    std::hint::black_box(unsafe { libc::strlen(std::hint::black_box(8 as *const _)) }); // the crash
+}
+
+static LOCKS: [Mutex<u64>; 2] = [Mutex::new(0), Mutex::new(0)];
+
+#[remote]
+fn lock_crosswise() {
+    static HELD: Barrier = Barrier::new(3);
+    for first in 0..2 {
+        std::thread::spawn(move || {
+            let _first = LOCKS[first].lock();
+            HELD.wait();
+            let _second = LOCKS[1 - first].lock(); // the deadlock
+        });
+    }
+    HELD.wait();
+}
+
+#[remote]
+fn take_a_lock() {
+    drop(LOCKS[0].lock());
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "fails for another test"]
+async fn panicking(nodes: Nodes) -> peer::Result {
+    Ok(nodes[0].call(give_up, ()).await?)
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "fails for another test"]
+async fn crashing_node(nodes: Nodes) -> peer::Result {
+    Ok(nodes[0].call(crash, ()).await?)
+}
+
+#[peer_test]
+#[ignore = "fails for another test"]
+async fn crashing_server() -> peer::Result {
+    Ok(ct_peer!({ exec: SERVER }).await?.apply("server", "crash", ()).await?)
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "fails for another test"]
+async fn deadlocking(nodes: Nodes) -> peer::Result {
+    nodes[0].call(lock_crosswise, ()).await?;
+    Ok(nodes[0].call(take_a_lock, ()).timeout(Duration::from_secs(1)).await?)
+}

@@ -1,0 +1,134 @@
+//! Kills a test executable or its runner, and checks that all below it ends. `KILLS=500` repeats that more often.
+//!
+//! Each process holds a *lifeline*, a connection to the test. Its end proves the end of the process.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::{env, fs};
+
+use peer::prelude::*;
+
+use crate::child;
+
+/// What a node starts: whether it leaves the session, clears its environment, and loses its parent. A process that does
+/// the first two can escape the portable back end.
+const DESCENDANTS: [(&str, [bool; 3]); 3] = [
+    ("child", [false, false, false]),
+    ("daemon", [true, false, true]),
+    ("orphan without variables", [false, true, true]),
+];
+/// The origin, two nodes and a program have lifelines, too.
+const LIFELINES: usize = DESCENDANTS.len() + 4;
+const PATIENCE: Duration = Duration::from_secs(30);
+
+#[peer_test(timetrap = "10m")]
+async fn nothing_survives_sigkill() -> peer::Result {
+    let (socket, cargo) = (priv_dir()?.join("s"), priv_dir()?.join("cargo"));
+    let listener = UnixListener::bind(&socket)?;
+    // The keeper recognises a runner by its name.
+    fs::hard_link(env::current_exe()?, &cargo).or_else(|_| copy_executable(&cargo))?;
+    for round in 0..env::var("KILLS").map_or(Ok(2), |kills| kills.parse())? {
+        let mut command = child::command("teardown::origin");
+        if round % 5 == 1 {
+            command = Command::new(&cargo);
+            command.args(child::command("teardown::runner").get_args()).env("ORIGIN", env::current_exe()?);
+        }
+        let mut victim =
+            command.env("SOCKET", &socket).env("XDG_RUNTIME_DIR", priv_dir()?).stdout(Stdio::null()).spawn()?;
+        // Later rounds kill while processes start. A lifeline that arrives late is checked in the next round.
+        let count = if round < 2 { LIFELINES } else { 2 + round % (LIFELINES - 1) };
+        let mut lifelines = listener.incoming().take(count).collect::<io::Result<Vec<_>>>()?;
+        victim.kill()?;
+        victim.wait()?;
+        listener.set_nonblocking(true)?;
+        while let Some(lifeline) = lifelines.pop().or_else(|| Some(listener.accept().ok()?.0)) {
+            await_end(lifeline).map_err(|error| format!("round {round}: {error}"))?;
+        }
+        listener.set_nonblocking(false)?;
+    }
+    Ok(())
+}
+
+/// A file that this process writes could still be open in the child of another thread, and could not be executed.
+fn copy_executable(to: &std::path::Path) -> io::Result<()> {
+    Command::new("cp").arg(env::current_exe()?).arg(to).status().map(drop)
+}
+
+fn await_end(lifeline: UnixStream) -> peer::Result {
+    lifeline.set_nonblocking(false)?;
+    // macOS refuses the option if the other end is closed. Then no read waits.
+    let _ = lifeline.set_read_timeout(Some(PATIENCE));
+    let (mut reader, mut name) = (BufReader::new(lifeline), String::new());
+    reader.read_line(&mut name)?;
+    reader.read_to_end(&mut Vec::new()).map_err(|_| format!("the {} has survived", name.trim()))?;
+    Ok(())
+}
+
+/// Blocks until the test hangs up, so that even a survivor ends with the test.
+fn hold(name: String) -> peer::Result {
+    let mut lifeline = UnixStream::connect(env::var("SOCKET")?)?;
+    writeln!(lifeline, "{name}")?;
+    Ok(lifeline.read_to_end(&mut Vec::new()).map(drop)?)
+}
+
+#[remote]
+fn connect() -> peer::Result {
+    let mut lifeline = UnixStream::connect(env::var("SOCKET")?)?;
+    writeln!(lifeline, "node or origin")?;
+    std::mem::forget(lifeline);
+    Ok(())
+}
+
+#[remote]
+fn start_descendants() -> peer::Result {
+    for (name, [has_own_session, is_bare, is_orphan]) in DESCENDANTS {
+        let mut command = child::command("teardown::descendant");
+        if is_bare {
+            command.env_clear();
+        }
+        // SAFETY: these calls are async-signal-safe.
+        unsafe {
+            command.pre_exec(move || {
+                if has_own_session {
+                    libc::setsid();
+                } else if is_orphan {
+                    libc::setpgid(0, 0);
+                }
+                if is_orphan && libc::fork() != 0 {
+                    libc::_exit(0);
+                }
+                Ok(())
+            });
+        }
+        command.env("SOCKET", env::var("SOCKET")?).env("NAME", name).stdout(Stdio::null()).spawn()?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "killed by another test"]
+fn descendant() -> peer::Result {
+    hold(env::var("NAME")?)
+}
+
+#[test]
+#[ignore = "killed by another test"]
+fn runner() -> peer::Result {
+    Ok(Command::new(env::var("ORIGIN")?).args(child::command("teardown::origin").get_args()).status().map(drop)?)
+}
+
+#[peer_test(nodes = 2)]
+#[ignore = "killed by another test"]
+async fn origin(nodes: Nodes) -> peer::Result {
+    connect()?;
+    for node in &nodes {
+        node.call(connect, ()).await?;
+    }
+    nodes[0].pause().await?;
+    let program = child::command("teardown::descendant");
+    ct_peer!({ program: env::current_exe()?, args: program.get_args(), env: [("NAME", "program")] }).await?;
+    nodes[1].call(start_descendants, ()).await?;
+    std::future::pending().await
+}
