@@ -1,13 +1,19 @@
 //! The disk of a peer: it knows what the peer has synced, and can lose the rest.
+#![cfg_attr(
+    not(all(feature = "faults", linux_backend)),
+    allow(unused, unreachable_pub, reason = "no disk exists there")
+)]
 
-#[cfg(not(feature = "faults"))]
+mod loss;
+#[cfg(not(all(feature = "faults", linux_backend)))]
 mod none;
-#[cfg(feature = "faults")]
+#[cfg(all(feature = "faults", linux_backend))]
 mod simulated;
+mod sync_fault;
 
-#[cfg(not(feature = "faults"))]
+pub use loss::{FileLoss, PowerLoss};
+#[cfg(not(all(feature = "faults", linux_backend)))]
 pub(crate) use none::Device;
-#[cfg(feature = "faults")]
-pub(crate) use simulated::{Device, SyncFault};
-#[cfg(feature = "faults")]
-pub use simulated::{FileLoss, PowerLoss};
+#[cfg(all(feature = "faults", linux_backend))]
+pub(crate) use simulated::Device;
+pub(crate) use sync_fault::SyncFault;

@@ -1,7 +1,11 @@
 //! The stand-in for builds without simulated disks.
 
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::loss::PowerLoss;
+use super::sync_fault::SyncFault;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::diag::error::Error;
@@ -26,4 +30,30 @@ impl Device {
     pub(crate) fn before_stop(&self, _is_final: bool) {}
 
     pub(crate) async fn after_end(&self) {}
+
+    pub(crate) fn cut_power(&self) {}
+
+    pub(crate) async fn lose_power(&self) -> io::Result<PowerLoss> {
+        match *self {}
+    }
+
+    pub(crate) async fn inject(&self, _: SyncFault) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn fill(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn heal(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn held(&self) -> Option<PathBuf> {
+        match *self {}
+    }
 }

@@ -6,10 +6,7 @@ mod device;
 mod faults;
 mod image;
 mod live;
-mod loss;
 mod names;
 mod restore;
 
 pub(crate) use device::Device;
-pub(crate) use faults::SyncFault;
-pub use loss::{FileLoss, PowerLoss};

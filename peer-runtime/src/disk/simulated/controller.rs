@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 use tokio::sync::oneshot;
 
-use super::faults::{Faults, Remark, SyncFault};
+use super::faults::{Faults, Remark};
 use super::image::Image;
-use super::loss::PowerLoss;
 use super::restore::restore;
+use crate::disk::loss::PowerLoss;
+use crate::disk::sync_fault::SyncFault;
 use crate::os::disk::{self, Effect, Inode};
 use crate::os::seccomp::{Answer, Listener, Notification};
 

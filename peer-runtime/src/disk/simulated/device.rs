@@ -8,12 +8,13 @@ use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
 
 use super::controller::{Call, Controller, Job};
-use super::faults::{Faults, Switches, SyncFault};
+use super::faults::{Faults, Switches};
 use super::image::Image;
-use super::loss::PowerLoss;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::diag::error::{Error, ErrorKind};
+use crate::disk::loss::PowerLoss;
+use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
 use crate::os::disk::is_plain_write;
 use crate::os::interception::ListenerInbox;

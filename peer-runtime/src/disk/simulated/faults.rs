@@ -3,18 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use crate::api::owner::{Owner, PeerEvent};
 use crate::diag::fault_band::FaultBand;
+use crate::disk::sync_fault::SyncFault;
 use crate::util::timeouts::display;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SyncFault {
-    Hold,
-    Delay(Duration),
-    Fail,
-}
 
 /// A limit of the simulation that the console of a peer mentions once.
 #[derive(PartialEq, Eq, Hash)]

@@ -57,7 +57,7 @@ impl Image {
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
-        // Each write to such a file would copy it. The end of the process does that once.
+        // The end of the process copies such a file once.
         if self.write_through.contains(&inode.birth) && self.names.contains(inode.id) {
             let imports = self.sync_name(inode)?;
             return self.sync_each(imports, false);

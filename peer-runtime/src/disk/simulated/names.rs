@@ -70,12 +70,25 @@ impl Names {
         if relative.as_os_str().is_empty() { ".".into() } else { relative.to_owned() }
     }
 
+    /// Whether the inode has one durable path, which still leads to it. Most syncs end here.
+    fn is_in_place(&self, mut id: InodeId) -> bool {
+        while id != self.root.id {
+            let record = self.records.get(&id).filter(|record| record.names.len() == 1);
+            match record.and_then(|record| record.names.first()) {
+                Some((directory, name)) if self.records[directory].inode.has_child(name, id) => id = *directory,
+                _ => return false,
+            }
+        }
+        true
+    }
+
     /// Makes the path of an inode durable, and the names in it if it is a directory.
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<Changes> {
         let (unsettled, settled, added) = Default::default();
         let mut update = Update { names: self, unsettled, settled, added };
         // The sync of a deleted file does not make the deletion durable.
-        if live::link_count(inode)? > 0 {
+        let links = live::link_count(inode)?;
+        if links > 1 || (links == 1 && !update.names.is_in_place(inode.id)) {
             update.unsettled.push(inode.clone());
             update.settle_all()?;
         }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use super::content::{Content, Difference};
 use super::image::Image;
 use super::live::{self, about};
-use super::loss::{FileLoss, NameChange, PowerLoss};
+use crate::disk::loss::{FileLoss, NameChange, PowerLoss};
 use crate::os::disk::{Inode, InodeId, is_mount_point};
 use crate::util::name::random_name;
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rustix::fs::{Advice, CWD, Mode, OFlags, RawDir, XattrFlags};
+use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -71,6 +71,11 @@ impl Inode {
 
     pub(crate) fn child(&self, name: &OsStr) -> io::Result<Option<Self>> {
         Self::at(&self.link().join(name))
+    }
+
+    pub(crate) fn has_child(&self, name: &OsStr, id: InodeId) -> bool {
+        let status = rustix::fs::statat(&self.handle, name, AtFlags::SYMLINK_NOFOLLOW);
+        status.is_ok_and(|status| (status.st_dev, status.st_ino) == (id.device, id.number))
     }
 
     pub(crate) fn metadata(&self) -> io::Result<Metadata> {
