@@ -1,0 +1,97 @@
+// Overwrites the synced file "a" with "new", and syncs it in the way that the argument names.
+#define _GNU_SOURCE
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/aio_abi.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+static char text[] = "new";
+static const char *way;
+
+static int is(const char *name) { return strcmp(way, name) == 0; }
+
+static int put(int fd) {
+    assert(write(fd, text, 3) == 3);
+    return fd;
+}
+
+static void put_with(int fd, int flags) { assert(pwritev2(fd, &(struct iovec){text, 3}, 1, 0, flags) == 3); }
+
+static void put_mapped(int fd, int flags) {
+    char *mapped = mmap(NULL, 3, PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
+    assert(msync(memcpy(mapped, text, 3), 3, flags) == 0);
+}
+
+static void submit(int fd, int operation, int flags) {
+    struct iocb request = {.aio_fildes = fd, .aio_lio_opcode = operation, .aio_rw_flags = flags}, *list = &request;
+    if (operation == IOCB_CMD_PWRITE) {
+        request.aio_buf = (uintptr_t)text;
+        request.aio_nbytes = 3;
+    }
+    aio_context_t context = 0;
+    struct io_event done;
+    assert(syscall(SYS_io_setup, 1, &context) == 0 && syscall(SYS_io_submit, context, 1L, &list) == 1);
+    assert(syscall(SYS_io_getevents, context, 1L, 1L, &done, NULL) == 1 && done.res >= 0);
+}
+
+static const char *path_of(int fd) {
+    static char path[32];
+    sprintf(path, "/proc/self/fd/%d", fd);
+    return path;
+}
+
+static void replace(void) { assert(rename("b", "a") == 0 && fsync(open(".", O_RDONLY)) == 0); }
+
+static void create_synchronous(void) {
+    struct stat status;
+    umask(007);
+    int fd = put(open("b", O_WRONLY | O_CREAT | O_EXCL | O_SYNC | O_CLOEXEC, 0666));
+    assert(fstat(fd, &status) == 0 && (status.st_mode & 0777) == 0660 && fcntl(fd, F_GETFD) == FD_CLOEXEC);
+    assert(open("b", O_WRONLY | O_CREAT | O_EXCL | O_SYNC, 0666) < 0 && errno == EEXIST);
+    assert(open("no/b", O_WRONLY | O_CREAT | O_SYNC, 0666) < 0 && errno == ENOENT);
+    close(fd);
+    replace();
+}
+
+static void create_nameless(int flags) {
+    int fd = put(open(".", O_WRONLY | O_TMPFILE | flags, 0600));
+    assert((flags || fsync(fd) == 0) && linkat(AT_FDCWD, path_of(fd), AT_FDCWD, "b", AT_SYMLINK_FOLLOW) == 0);
+    replace();
+}
+
+int main(int count, char **arguments) {
+    way = arguments[count - 1];
+    int fd = open("a", O_RDWR);
+    uint64_t how[3] = {O_WRONLY | O_DSYNC}, ring[15] = {0};
+    if (is("O_SYNC")) put(open("a", O_WRONLY | O_SYNC));
+    else if (is("O_DSYNC")) put(dup(openat(open(".", O_PATH), "a", O_WRONLY | O_DSYNC)));
+    else if (is("reopen")) put(open(path_of(fd), O_WRONLY | O_DSYNC));
+    else if (is("openat2")) put(syscall(SYS_openat2, AT_FDCWD, "a", how, sizeof how));
+    else if (is("O_CREAT")) create_synchronous();
+    else if (is("O_TMPFILE")) create_nameless(0);
+    else if (is("O_TMPFILE+O_SYNC")) create_nameless(O_SYNC);
+    else if (is("RWF_DSYNC")) put_with(fd, RWF_DSYNC);
+    else if (is("RWF_SYNC")) put_with(fd, RWF_SYNC);
+    else if (is("pwritev2")) put_with(fd, 0);
+    else if (is("MS_SYNC")) put_mapped(fd, MS_SYNC);
+    else if (is("MS_ASYNC")) put_mapped(fd, MS_ASYNC);
+    else if (is("aio_fsync")) submit(put(fd), IOCB_CMD_FDSYNC, 0);
+    else if (is("aio_dsync")) submit(fd, IOCB_CMD_PWRITE, RWF_DSYNC);
+    else if (is("aio_write")) submit(fd, IOCB_CMD_PWRITE, 0);
+    else if (is("sync_file_range")) assert(sync_file_range(put(fd), 0, 0, SYNC_FILE_RANGE_WRITE) == 0);
+    else if (is("O_PATH")) assert(put(fd) && fsync(open("a", O_PATH)) < 0 && errno == EBADF && fsync(999) < 0);
+    // The filter of a container may refuse it first.
+    else if (is("io_uring")) assert(syscall(SYS_io_uring_setup, 1, ring) < 0 && (errno == ENOSYS || errno == EPERM));
+    else if (is("undumpable")) assert(prctl(PR_SET_DUMPABLE, 0) == 0 && fsync(put(fd)) == 0);
+    else return 2;
+}

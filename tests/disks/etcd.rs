@@ -1,0 +1,100 @@
+//! A single member of etcd before 3.4.21 acknowledges a write before it has synced its log.
+
+use std::path::{Path, PathBuf};
+
+use peer::prelude::*;
+use support::{DEADLINE, command, run, says};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::rounds::seeds;
+
+/// Finds an etcd in `PATH` with or without the bug, which 3.4.21 and 3.5.5 fixed.
+fn etcd(is_fixed: bool, install: &str) -> PathBuf {
+    let has_fix = |etcd: &PathBuf| {
+        let text = run(command(etcd).arg("--version")).passed().stdout;
+        let version: Vec<u32> = text.split([' ', '.', '\n']).filter_map(|word| word.parse().ok()).take(3).collect();
+        matches!(version[..], [3, 4, (21..)] | [3, 5, (5..)] | [3, (6..), _])
+    };
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut all = std::env::split_paths(&path).map(|folder| folder.join("etcd")).filter(|etcd| etcd.is_file());
+    all.find(|etcd| has_fix(etcd) == is_fixed).unwrap_or_else(|| {
+        let why = format!("that release of etcd is not installed; {install}");
+        assert!(std::env::var_os("CI").is_none(), "{why}");
+        skip(why)
+    })
+}
+
+async fn start(etcd: &Path) -> peer::Result<Peer> {
+    let (client, raft) = (free_port()?, free_port()?);
+    // The database file is not synced meanwhile: a held sync of it would block the write.
+    let flags = format!(
+        "--data-dir=data --heartbeat-interval=20 --election-timeout=100 --backend-batch-interval=1h \
+         --listen-client-urls=http://127.0.0.1:{client} --advertise-client-urls=http://127.0.0.1:{client} \
+         --listen-peer-urls=http://127.0.0.1:{raft} --initial-advertise-peer-urls=http://127.0.0.1:{raft} \
+         --initial-cluster=default=http://127.0.0.1:{raft}"
+    );
+    let options = StartOptions::new().program(etcd).args(flags.split(' ')).ports([("client", client)]).disk(true);
+    let member = ct_peer!(options.ready(Ready::Line("ready to serve client requests"))).await?;
+    // Its last write of its own.
+    member
+        .wait_for_line(|line: &str| line.replace("the ", "").contains("set initial cluster version"))
+        .timeout(DEADLINE)
+        .await?;
+    Ok(member)
+}
+
+/// Sends a request. Keys and values are in base64.
+async fn post(port: u16, method: &str, body: String) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
+    let request = format!("POST /v3/kv/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
+}
+
+/// Returns whether the write was acknowledged.
+async fn put(port: u16, value: &str) -> bool {
+    post(port, "put", format!(r#"{{"key":"akey","value":"{value}"}}"#))
+        .await
+        .is_ok_and(|reply| reply.contains("200 OK"))
+}
+
+/// Overwrites a value while syncs are held, and cuts the power. Returns whether the lost write was acknowledged.
+async fn acknowledges_a_lost_write(etcd: &Path) -> peer::Result<bool> {
+    let member = start(etcd).await?;
+    let port = member.port("client");
+    // etcd writes its log in order, so the first write is synced once the second one is acknowledged.
+    assert!(put(port, "old0").await && put(port, "old0").await);
+    // A linearizable read waits for the sync of the second one.
+    let get = async || post(port, "range", r#"{"key":"akey"}"#.to_owned()).await;
+    says(get().await?, &["old0"]);
+    member.disk().hold_syncs().await?;
+    // A fixed release answers with its own time-out, after 5 s.
+    let is_acknowledged = put(port, "new0").await;
+    assert!(member.disk().held().await?.starts_with("data/member/wal"));
+    member.power_off().await?;
+    member.restart().await?;
+    says(get().await?, &["old0"]);
+    member.kill().await?;
+    Ok(is_acknowledged)
+}
+
+#[peer_test(timetrap = "20m")]
+async fn etcd_3_4_16_loses_an_acknowledged_write() -> peer::Result {
+    let etcd = etcd(false, "micromamba install --channel conda-forge etcd=3.4.16");
+    for _ in seeds(1) {
+        assert!(acknowledges_a_lost_write(&etcd).await?);
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "20m")]
+async fn a_fixed_etcd_waits_for_its_sync() -> peer::Result {
+    let etcd = etcd(true, "apt-get install etcd-server");
+    for _ in seeds(1) {
+        assert!(!acknowledges_a_lost_write(&etcd).await?);
+    }
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! What the report of a failed test says about disks.
+
+use peer::prelude::*;
+use support::{driven, run};
+
+use crate::shell::after;
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn fails_after_a_power_loss() -> peer::Result {
+    let synced = "put log 1; put old 2; put cut 34; put new 5; put ../x 6; sync log old cut new ../x";
+    let shell = after(&format!("{synced}; put log 789; rm old; : >cut; mv new state; put vote 0")).await;
+    shell.disk().hold_syncs().await?;
+    assert_eq!(shell.power_off().await?.bytes(), 0);
+    Ok(())
+}
+
+#[peer_test]
+async fn the_report_lists_what_each_file_lost() {
+    run(&mut driven!("fails_after_a_power_loss")).failed().says(&[
+        "syncs are held",
+        "outside its directory, where no disk fault applies",
+        "power loss: 5 files changed, 4 bytes lost",
+        r#""cut" regained 2 truncated bytes"#,
+        r#""log" lost 3 bytes"#,
+        r#""old" is back (its removal was not synced)"#,
+        r#""state" is "new" again (the rename was not synced)"#,
+        r#""vote" lost 1 byte and is gone (its name was not synced)"#,
+    ]);
+}
+
+#[remote]
+fn sync() {
+    std::fs::File::open(".").unwrap().sync_all().unwrap();
+}
+
+#[remote]
+fn crash() {
+    std::process::abort();
+}
+
+#[peer_test(nodes = 2, disks, env = [("PEER_TRACE", "1")])]
+#[ignore = "another test runs it"]
+async fn crashes_while_syncs_are_held(nodes: Nodes) -> peer::Result {
+    for node in &nodes {
+        node.call(sync, ()).await?;
+        node.disk().hold_syncs().await?;
+        node.cast(sync, ());
+        node.disk().held().await?;
+    }
+    Ok(nodes[0].call(crash, ()).await?)
+}
+
+#[peer_test]
+async fn a_traced_node_with_a_held_sync_has_a_crash_site() {
+    let line = 1 + include_str!("reports.rs").lines().position(|line| line.contains("process::abort")).unwrap();
+    run(&mut driven!("crashes_while_syncs_are_held")).failed().says(&["SIGABRT", &format!("reports.rs:{line}")]);
+}

@@ -1,0 +1,10 @@
+//! The settings of the tests that repeat.
+
+use std::ops::Range;
+
+/// One seed for each round.
+pub(crate) fn seeds(default_rounds: u64) -> Range<u64> {
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect(name));
+    let first = number("DISK_SEED", 0);
+    first..first + number("DISK_ROUNDS", default_rounds)
+}
