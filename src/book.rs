@@ -28,3 +28,8 @@ pages! {
     erlang: "erlang.md"
     erlang_data: "erlang/data.md"
 }
+
+#[cfg(feature = "faults")]
+pages! {
+    disks: "disks.md"
+}
