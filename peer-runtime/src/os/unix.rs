@@ -19,7 +19,7 @@ mod waker;
 pub(crate) use addresses::{addresses, interfaces};
 pub(crate) use build_id::build_id;
 pub(crate) use children::{Exit, Intercept, SpawnPlan, Step, next_ended};
-pub(crate) use descriptors::{SEND_QUIETLY, watch};
+pub(crate) use descriptors::{SEND_QUIETLY, be_writable_when_sent, watch};
 pub(crate) use exit::{at_exit, exit_now};
 pub(crate) use signals::{dumps_core, handles, ignore_sigpipe, is_trap, signal_name};
 pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};

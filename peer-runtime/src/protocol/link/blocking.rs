@@ -8,7 +8,6 @@ use std::sync::{MutexGuard, OnceLock};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use socket2::SockRef;
 
 use crate::os;
 use crate::protocol::wire::dialect::Encode;
@@ -178,9 +177,8 @@ impl Outgoing {
         }
         let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
         self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
-        // An exit with unread input resets a TCP connection, and the kernel drops what it has not sent. With this option,
-        // the socket is writable when nothing is left. Other descriptors do not have the option.
-        if SockRef::from(&self.fd).set_tcp_notsent_lowat(1).is_ok() {
+        // An exit with unread input resets a TCP connection, and the kernel drops what it has not sent.
+        if os::be_writable_when_sent(&self.fd) {
             let left = Timespec::try_from(deadline.left()).ok();
             let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
         }
