@@ -300,7 +300,7 @@ fn a_group_with_hooks_needs_a_harness_or_a_process_of_its_own() {
         // The report names the line of the test, not a line of this crate.
         "panicked at tests/suites/cases/cases.rs:",
         "stock libtest does not support",
-        "[[test]]\nname = \"harness\"\nharness = false\n",
+        "[[test]]\nname = \"suite_main_stock\"\nharness = false\n",
         "peer::main!();",
     ]);
     // nextest runs each test in a process of its own. Older versions do not set the variable for the mode.
