@@ -1,4 +1,5 @@
-//! A real cluster under test: four processes run the gossip library `chitchat`, one is killed, the others notice.
+//! A real cluster under test: four processes run the gossip library `chitchat`. They notice a partition, its
+//! healing, and a killed member.
 //!
 //! Run it with `cargo run --example gossip`. `examples/gossip/test.rs` does the same as a test. `examples/gossip/node.rs` has
 //! the functions that run inside the processes.
@@ -7,6 +8,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use peer::Net;
 use peer::prelude::*;
 
 mod node;
@@ -20,7 +22,13 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[tokio::main]
 async fn main() -> peer::Result {
-    let mut screen = Screen::new("Four processes that gossip, and one that stops doing so");
+    let mut screen = Screen::new("Four processes that gossip, a partition, and a kill");
+
+    // A network would keep the nodes on this machine.
+    let net = match std::env::var_os("PEER_PLACEMENT") {
+        None => Net::create().await.map_err(|error| error.to_string()),
+        Some(_) => Err("the nodes run on other hosts".to_owned()),
+    };
 
     // The nodes are linked to this program: they end when it ends, for whatever reason.
     let mut nodes = Vec::new();
@@ -40,6 +48,11 @@ async fn main() -> peer::Result {
     screen.step("meet", "each of the four sees four live members");
     screen.table(&nodes, &seen);
 
+    match net {
+        Ok(net) => split_and_heal(&net, &nodes, &mut screen).await?,
+        Err(why) => println!("  no partition here: {why}\n"),
+    }
+
     let victim = nodes.remove(2);
     victim.kill().await?;
     let reason = victim.gone().await;
@@ -58,6 +71,19 @@ async fn main() -> peer::Result {
         assert!(!is_there, "{} is still there", node.node());
     }
     screen.step("stop", "the other three; no process is left");
+    Ok(())
+}
+
+async fn split_and_heal(net: &Net, nodes: &[Peer], screen: &mut Screen) -> peer::Result {
+    net.partition([&nodes[..2], &nodes[2..]]).await?;
+    let seen = on_all(nodes, |node| node.call(live_members, (2,))).await?;
+    screen.step("split", "1 2 | 3 4: each half declares the other one dead");
+    screen.table(nodes, &seen);
+
+    net.heal().await?;
+    let seen = on_all(nodes, |node| node.call(live_members, (4,))).await?;
+    screen.step("heal", "the halves find each other again");
+    screen.table(nodes, &seen);
     Ok(())
 }
 

@@ -36,3 +36,35 @@ async fn a_killed_member_is_declared_dead_by_all_others(nodes: Nodes) -> peer::R
     }
     Ok(())
 }
+
+#[peer_test(weight = 4, timetrap = "2m")]
+async fn both_sides_see_a_partition_and_its_healing() -> peer::Result {
+    let net = match peer::Net::create().await {
+        Err(error) if error.is_not_available() && std::env::var_os("CI").is_none() => skip(error.to_string()),
+        net => net?,
+    };
+    let (mut nodes, mut addresses) = (Vec::new(), Vec::new());
+    for _ in 0..4 {
+        let node = ct_peer!().await?;
+        addresses.push(node.call(join, (addresses.clone(),)).await??);
+        nodes.push(node);
+    }
+    see_only_each_other(&nodes).await?;
+    net.partition(nodes.chunks(2)).await?;
+    for side in nodes.chunks(2) {
+        see_only_each_other(side).await?;
+    }
+    net.heal().await?;
+    see_only_each_other(&nodes).await
+}
+
+async fn see_only_each_other(nodes: &[Peer]) -> peer::Result {
+    for node in nodes {
+        let sees_them = || async {
+            let live = node.call(live_members, (nodes.len(),)).await;
+            live.is_ok_and(|live| nodes.iter().all(|other| live.contains(&other.node())))
+        };
+        eventually(PATIENCE, sees_them).await?;
+    }
+    Ok(())
+}

@@ -7,6 +7,8 @@
 mod console;
 mod hello;
 mod messages;
+#[cfg(feature = "faults")]
+mod packets;
 mod payloads;
 #[cfg(test)]
 mod seeds;
@@ -19,6 +21,8 @@ mod tests;
 pub use console::console;
 pub use hello::hello;
 pub use messages::messages;
+#[cfg(feature = "faults")]
+pub use packets::packets;
 pub use payloads::payloads;
 pub use stream::frames;
 #[cfg(feature = "erlang")]
@@ -38,6 +42,8 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("frames", frames),
     ("hello", hello),
     ("messages", messages),
+    #[cfg(feature = "faults")]
+    ("packets", packets),
     ("payloads", payloads),
     #[cfg(feature = "erlang")]
     ("terms", terms),

@@ -22,6 +22,8 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "console" => console(),
         "frames" => frames(),
         "hello" => hello(),
+        #[cfg(feature = "faults")]
+        "packets" => super::packets::seeds(),
         "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]
         "terms" => terms(),

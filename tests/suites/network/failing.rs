@@ -77,10 +77,3 @@ async fn runs_until_killed(net: Net) -> peer::Result {
     }
     std::future::pending().await
 }
-
-#[peer_test(nodes = 1, network, timetrap = "3s")]
-async fn blocks_in_a_cut(nodes: Nodes, net: Net) -> peer::Result {
-    net.isolate(net.client()).await?;
-    std::net::TcpStream::connect(nodes[0].addr(7000))?; // connects here
-    Ok(())
-}

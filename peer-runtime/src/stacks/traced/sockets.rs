@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::os::Inspected;
+use crate::os::{self, Inspected};
 
 /// States of a socket in `/proc/net/tcp`.
 const CLOSE_WAIT: u64 = 8;
@@ -37,8 +37,12 @@ pub(super) fn clients(pid: u32) -> Vec<Client> {
     let listeners = all.iter().filter(|it| it.state == LISTEN && of_server.contains_key(&it.inode));
     let (ports, own): (BTreeSet<u64>, _) =
         (listeners.map(|it| it.ports.0).collect(), Inspected(std::process::id()).sockets());
-    let own: BTreeMap<_, _> =
-        all.iter().filter(|it| own.contains_key(&it.inode)).map(|it| (it.ports, it.inode)).collect();
+    // The tables of a node in a network lack the other end.
+    let with_ports = |(inode, descriptor): (u64, u64)| {
+        let (local, remote) = os::connection_ports(descriptor.try_into().ok()?)?;
+        Some(((u64::from(local), u64::from(remote)), inode))
+    };
+    let own: BTreeMap<_, _> = own.into_iter().filter_map(with_ports).collect();
     let client = |it: &Socket| {
         let (own_socket, has_left) = (own.get(&(it.ports.1, it.ports.0)).copied(), it.state == CLOSE_WAIT);
         let (descriptor, is_ignored) = (of_server.get(&it.inode).copied(), has_left || it.unread > 0);

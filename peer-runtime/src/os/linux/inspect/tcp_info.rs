@@ -1,6 +1,6 @@
 //! What the kernel knows about a TCP connection.
 
-use std::os::fd::RawFd;
+use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
 /// Fields of `struct tcp_info` in `linux/tcp.h`, counted in words of 4 bytes. The C library's struct ends before the last.
@@ -19,4 +19,12 @@ pub(crate) fn tcp_silence(descriptor: RawFd) -> Option<(u32, Duration)> {
     };
     let since = Duration::from_millis(info[LAST_DATA_SENT].min(info[LAST_DATA_RECEIVED]).into());
     (status == 0).then_some((info[DATA_SEGMENTS_OUT], since))
+}
+
+/// The local and the remote port of a connected socket, in whichever network namespace.
+pub(crate) fn connection_ports(descriptor: RawFd) -> Option<(u16, u16)> {
+    // SAFETY: the calls change nothing, so the descriptor may be closed or reused.
+    let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
+    let socket = socket2::SockRef::from(&descriptor);
+    Some((socket.local_addr().ok()?.as_socket()?.port(), socket.peer_addr().ok()?.as_socket()?.port()))
 }
