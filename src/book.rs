@@ -32,4 +32,5 @@ pages! {
 #[cfg(feature = "faults")]
 pages! {
     disks: "disks.md"
+    network: "network.md"
 }

@@ -98,6 +98,7 @@ pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `args = ["--port", 7000]`, `env = [("RUST_LOG", "debug")]`, `peer_down = "crash"`, `shutdown = Shutdown::Close`, `wait_boot = ..`, `on = Host::ssh("db1")`, `files = ..`, `input = ..` | start options of these nodes. These, `exec`, `program` and `ready` also take a closure that computes the value from a `&Member` | those of `StartOptions` |
 /// | `each = start_member` | an `async fn(Peer, usize)` that prepares each of these nodes, by rank; it runs when all have booted, and after each `restart()` | |
 /// | `own_dirs` | gives each of these nodes a working directory of its own, as the option `own_dir` does | |
+/// | `network` | gives each peer of the test an address of its own, in a `Net` that the test can take and cut; needs the feature `faults` | |
 /// | `disks` | puts each of these directories on a disk that can lose power, as the option `disk` does; needs the feature `faults` | |
 /// | `fillable` | lets the test fill these disks, as the option `fillable` does | |
 /// | `leaks = "fail"` | what to do about leaked processes: `"report"` them, or `"fail"` the test | `"report"` |
@@ -218,6 +219,7 @@ pub fn peer_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `sequence` | runs its tests one after the other, even with `--shuffle`; after a failure the rest is skipped. Nextest runs each test alone |
 /// | `shuffle` | runs its tests in random order, a new one in each round; the run prints its seed, and `PEER_SEED=N` repeats the order |
 /// | `shuffle = 42` | uses this seed, unless `PEER_SEED` or `--shuffle=SEED` gives one |
+/// | `network` | its hooks and tests share a `Net`; needs the feature `faults` |
 /// | `repeat = 3` | the number of rounds, each with its own hooks; with 0 nothing runs |
 /// | `repeat_until_any_fail = 100` | repeats until a test fails, at most 100 times; also `_any_ok`, `_all_fail`, `_all_ok` |
 /// | `timetrap = "30s"` | the time limit of each hook, and of each test that has none; `"off"` for none. Default: that of the surrounding group, of `peer::main!`, or 60 s. `#[init_per_testcase]` shares the limit of the test |
