@@ -93,6 +93,8 @@ mod book;
 #[cfg(feature = "erlang")]
 pub use peer_runtime::erlang;
 pub use peer_runtime::node;
+#[cfg(feature = "faults")]
+pub use peer_runtime::{history, nemesis};
 pub use peer_runtime::{
     Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
     Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,

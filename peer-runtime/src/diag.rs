@@ -6,5 +6,6 @@ pub(crate) mod fault_band;
 pub(crate) mod leak;
 pub(crate) mod panic;
 pub(crate) mod reason;
+pub(crate) mod span;
 pub(crate) mod stack_frame;
 pub(crate) mod state;

@@ -23,6 +23,9 @@ mod diag;
 #[cfg(feature = "erlang")]
 mod distribution;
 
+#[cfg(feature = "faults")]
+pub mod history;
+
 mod api;
 
 mod protocol;
@@ -40,6 +43,9 @@ pub mod node;
 mod origin;
 
 mod scope;
+
+#[cfg(feature = "faults")]
+pub mod nemesis;
 
 #[cfg(feature = "test")]
 mod harness;

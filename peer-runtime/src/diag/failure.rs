@@ -48,6 +48,12 @@ impl Failure {
         self.location
     }
 
+    /// Names the caller of an async function, which `#[track_caller]` cannot do.
+    #[cfg(feature = "faults")]
+    pub(crate) fn located(self, location: &'static Location<'static>) -> Self {
+        Self { location, ..self }
+    }
+
     pub(crate) fn at(&self) -> SystemTime {
         self.at
     }

@@ -84,6 +84,9 @@ pub(crate) enum Note {
     Blocked(Blocked),
     /// SIGINT and SIGTERM cannot be watched.
     SignalsNotWatched(String),
+    /// A step of work that takes long, such as shrinking.
+    #[cfg_attr(not(feature = "faults"), expect(dead_code, reason = "nothing is shrunk"))]
+    Progress(String),
     /// Any other problem that fails no test, such as a panic in the background.
     Problem(String),
 }

@@ -6,6 +6,7 @@ mod node_panics;
 mod peers;
 mod problem;
 mod rank_failure;
+pub(crate) mod replay;
 mod verdict;
 
 pub(crate) use attempt::{AttemptOutcome, Blocked};

@@ -4,6 +4,7 @@ mod attempt;
 mod booting;
 mod cancel;
 mod group_scope;
+mod nemesis;
 mod options;
 mod permits;
 mod results;

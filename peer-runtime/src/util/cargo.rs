@@ -127,6 +127,24 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
 }
 
+/// The shell command that runs one test of this executable.
+#[cfg(feature = "faults")]
+pub(crate) fn test_command(test: &str, is_ignored: bool) -> String {
+    let target = name::of_program(&OWN);
+    let is_example = OWN.parent().is_some_and(|folder| folder.ends_with("examples"));
+    let runner = match env::var("CARGO_PKG_NAME").ok().zip(path_in("CARGO_MANIFEST_DIR")) {
+        Some((package, folder)) if !is_example => {
+            let is_test = |name: &String| {
+                [".rs", "/main.rs"].iter().any(|end| folder.join(format!("tests/{name}{end}")).exists())
+            };
+            let target = [target.to_string(), target.replace('_', "-")].into_iter().find(is_test);
+            format!("cargo test -p {package}{} --", target.map(|name| format!(" --test {name}")).unwrap_or_default())
+        }
+        _ => shlex::try_quote(&OWN.to_string_lossy()).unwrap_or_default().into_owned(),
+    };
+    format!("{runner}{} --exact {test}", if is_ignored { " --ignored" } else { "" })
+}
+
 /// Returns a warning if the program of a command line is older than one of its sources.
 pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);

@@ -105,3 +105,9 @@ pub(crate) async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F
     })
     .await
 }
+
+/// Waits for `time`, on any executor. It is for schedules and pacing, never in place of an event.
+#[cfg(feature = "faults")]
+pub(crate) async fn sleep(time: std::time::Duration) {
+    within(Deadline::after(time), std::future::pending::<()>()).await;
+}

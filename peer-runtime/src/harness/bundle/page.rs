@@ -13,7 +13,7 @@ pub(super) fn of_test(name: &str, summary: &str, timeline: &str) -> String {
         // `<` could end the script that contains the data.
         summary = summary.replace('<', "\\u003c"),
         timeline = timeline.replace('<', "\\u003c"),
-        script = concat!(include_str!("page.js"), include_str!("timeline.js")),
+        script = concat!(include_str!("page.js"), include_str!("timeline.js"), include_str!("counterexample.js")),
     )
 }
 

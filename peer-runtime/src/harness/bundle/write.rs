@@ -16,8 +16,6 @@ const LONGEST: usize = 200;
 pub(crate) struct Bundle<'a> {
     /// Its path within the crate.
     pub(crate) name: &'a str,
-    /// Its number, if `retries` runs it again.
-    pub(crate) retried: Option<usize>,
     pub(crate) summary: String,
     pub(crate) timeline: String,
     /// The name and the text of the report, the stacks and each crash dump.
@@ -27,29 +25,23 @@ pub(crate) struct Bundle<'a> {
 }
 
 impl Bundle<'_> {
-    /// Writes the bundle, and returns its page.
-    pub(crate) fn write(self) -> Result<PathBuf, String> {
-        let variable = run::DIRECTORY;
-        let directory = run::parent().ok_or_else(|| {
-            format!("no bundle: this executable is outside cargo's target directory; set {variable} to a directory")
-        })?;
-        self.create().map_err(|error| {
-            format!("cannot write its bundle to `{}`: {error}; {variable} names another directory", directory.display())
-        })
+    /// Creates the directory for the bundle of `name`. `retried` is the number of an attempt that `retries` runs again.
+    pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, String> {
+        let create = || {
+            let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
+            fs::create_dir_all(&executable)?;
+            let attempt = retried.map(|number| format!("-attempt-{number}")).unwrap_or_default();
+            run::fresh(&executable, &(name::for_file(name, LONGEST) + &attempt))
+        };
+        explained(create)
     }
 
-    fn create(&self) -> io::Result<PathBuf> {
-        let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
-        fs::create_dir_all(&executable)?;
-        let attempt = self.retried.map(|number| format!("-attempt-{number}")).unwrap_or_default();
-        let test = run::fresh(&executable, &(name::for_file(self.name, LONGEST) + &attempt))?;
-        if let Err(error) = self.fill(&test) {
-            // A part of a bundle is of no use. On a full disk it takes the space of the next one. If it cannot be removed,
-            // the first error says why.
-            let _ = fs::remove_dir_all(&test);
-            return Err(error);
-        }
-        Ok(test.join(page::FILE))
+    /// Writes the bundle into its directory, and returns its page.
+    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, String> {
+        // A part of a bundle is of no use. On a full disk it takes the space of the next one. If it cannot be removed,
+        // the first error says why.
+        explained(|| self.fill(directory).inspect_err(|_| drop(fs::remove_dir_all(directory))))?;
+        Ok(directory.join(page::FILE))
     }
 
     fn fill(&self, test: &Path) -> io::Result<()> {
@@ -64,6 +56,16 @@ impl Bundle<'_> {
         fs::write(test.join("timeline.jsonl"), &self.timeline)?;
         fs::write(test.join(page::FILE), page::of_test(self.name, &self.summary, &self.timeline))
     }
+}
+
+fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
+    let variable = run::DIRECTORY;
+    let directory = run::parent().ok_or_else(|| {
+        format!("no bundle: this executable is outside cargo's target directory; set {variable} to a directory")
+    })?;
+    write().map_err(|error| {
+        format!("cannot write its bundle to `{}`: {error}; {variable} names another directory", directory.display())
+    })
 }
 
 pub(crate) fn crash_dump_name(number: usize, node: &str) -> String {

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use super::first_cause::FirstCause;
 use super::peers::Peers;
 use super::problem::Problem;
+use super::replay::Replay;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
+use crate::diag::span::Span;
 use crate::net::NetworkReport;
 use crate::scope::{Attachment, Line, Scope};
 
@@ -36,6 +38,10 @@ pub(crate) struct AttemptOutcome {
     pub(crate) failed_at: Option<Instant>,
     /// Whether the comments and the attachments have the traffic of its network.
     pub(crate) has_network_report: bool,
+    /// The operations that show why a history is invalid.
+    pub(crate) counterexample: Vec<Span>,
+    /// Set if a nemesis ran.
+    pub(crate) replay: Option<Replay>,
     /// Further files for the bundle.
     pub(crate) attachments: Vec<Attachment>,
     /// The files of the nodes, as they were at the failure.

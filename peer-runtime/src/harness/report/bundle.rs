@@ -141,6 +141,8 @@ fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> 
     for Core { node, command, .. } in &cores {
         result.details.comments.extend(command.iter().map(|command| format!("core file of `{node}`: {command}")));
     }
+    let directory = Bundle::directory(&result.finished.name, is_retried.then_some(result.attempt))?;
+    result.details.comments.extend(last.replay.iter().map(|replay| replay.text(&directory)));
     let details = &result.details;
     let mut reports =
         vec![("report.txt".to_owned(), result.failure(Palette::Plain)), ("stacks.txt".to_owned(), last.peers.places())];
@@ -161,14 +163,13 @@ fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> 
     };
     let bundle = Bundle {
         name: &result.finished.name,
-        retried: is_retried.then_some(result.attempt),
         summary: summary.json(),
         timeline: timeline.json(),
         reports,
         attachments: &last.attachments,
         files: last.files.as_ref(),
     };
-    let directory = result.details.bundle.insert(bundle.write()?).with_file_name("");
+    result.details.bundle = Some(bundle.write(&directory)?);
     (1..).zip(&cores).try_for_each(|(number, core)| core.copy(&directory, number))
 }
 

@@ -362,7 +362,9 @@ impl Scheduler<'_> {
             };
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
-                attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
+                super::nemesis::attempt(test, self.sink, &is_pointless, &on_start, |on_start| {
+                    attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
+                })
             });
             let init_failed = matches!(last.problem, Some(Problem::Init { .. }));
             attempts.push(self.results.report_init(last, verdict.fails()));

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
 use super::timeline::VERSION;
+use crate::diag::span::Span;
 use crate::harness::bundle::{self, Core, FileEntry, sources};
 use crate::harness::outcome::{AttemptOutcome, FirstCause, Problem};
 use crate::harness::report::json;
@@ -63,6 +64,7 @@ impl Summary<'_> {
             .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
             .with("barriers", &*details.nodes.barriers)
             .with_all("earlier", result.earlier.iter().map(earlier))
+            .with_all("counterexample", last.counterexample.iter().map(operation))
             .with_all("nodes", nodes)
             .with("sources", self.sources(location.as_deref(), &stacks))
             .with("reports", self.reports.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
@@ -119,6 +121,16 @@ fn earlier<'a>(attempt: &Earlier<'_>) -> Object<'a> {
     Object::default()
         .with("headline", plain(&attempt.headline))
         .with_some("bundle", name.map(|name| format!("../{}", name.display())))
+}
+
+fn operation(Span { kind, begin, end, client, text, note }: &Span) -> Object<'_> {
+    Object::default()
+        .with("kind", kind.name())
+        .with("at", begin.as_secs_f64())
+        .with("took", (*end - *begin).as_secs_f64())
+        .with("client", *client)
+        .with("text", plain(text))
+        .with("note", plain(note))
 }
 
 fn stack(stack: &Stack) -> Object<'_> {

@@ -1,0 +1,20 @@
+//! How to run a failed test again with the schedule in its bundle.
+
+use std::path::Path;
+
+pub(crate) struct Replay {
+    /// The name of the schedule in the bundle.
+    pub(crate) file: &'static str,
+    /// Runs the test.
+    pub(crate) command: String,
+    pub(crate) can_shrink: bool,
+}
+
+impl Replay {
+    /// The lines for the report.
+    pub(crate) fn text(&self, bundle: &Path) -> String {
+        let path = bundle.join(self.file).display().to_string();
+        let shrink = if self.can_shrink { "\nto shrink the schedule, also set PEER_SHRINK=10m" } else { "" };
+        format!("replay: PEER_NEMESIS={} {}{shrink}", shlex::try_quote(&path).unwrap_or_default(), self.command)
+    }
+}

@@ -1,0 +1,11 @@
+//! Adds the schedule and the histories of a failed attempt to its outcome, and shrinks the schedule on request.
+
+#[cfg(not(feature = "faults"))]
+mod none;
+#[cfg(feature = "faults")]
+mod trials;
+
+#[cfg(not(feature = "faults"))]
+pub(super) use none::attempt;
+#[cfg(feature = "faults")]
+pub(super) use trials::attempt;

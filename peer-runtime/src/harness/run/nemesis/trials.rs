@@ -1,0 +1,155 @@
+//! Runs an attempt as a trial of the nemesis, and again for each candidate of the shrinker.
+
+use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::diag::error::Error;
+use crate::diag::span::SpanKind;
+use crate::harness::declare::Test;
+use crate::harness::event::{EventSink, Note};
+use crate::harness::outcome::replay::Replay;
+use crate::harness::outcome::{AttemptOutcome, Problem, Verdict};
+use crate::history;
+use crate::nemesis::shrink::{self, Shrunk, Subject};
+use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
+use crate::scope::Scope;
+use crate::util::{cargo, sanitize};
+
+const SHRUNK_FILE: &str = "shrunk.txt";
+
+/// `run` runs the test once, and calls its argument with the new scope.
+pub(crate) fn attempt(
+    test: &Test,
+    sink: &EventSink,
+    is_pointless: &dyn Fn() -> bool,
+    on_start: &dyn Fn(&Scope),
+    run: impl Fn(&dyn Fn(&Scope)) -> AttemptOutcome,
+) -> AttemptOutcome {
+    let trial = Arc::<Trial>::default();
+    let mut outcome = run(&|scope| {
+        trial.watch(scope);
+        on_start(scope);
+    });
+    let Some(symptom) = Symptom::of(test, &outcome, &trial) else { return outcome };
+    add_histories(&mut outcome, &trial);
+    let Some(Played { schedule, seed }) = trial.played.get() else { return outcome };
+    let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
+    outcome.comments.push(format!(
+        "the nemesis injected {} of {}{seed}",
+        trial.injected.lock().len(),
+        faults(schedule)
+    ));
+    outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
+    let command = cargo::test_command(&test.path(), test.ignore.is_some());
+    let mut replay = Replay { file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
+    // The nemesis has refused an invalid value.
+    if let Ok(Some(limit)) = shrink_limit() {
+        let mut rerun = Rerun { test, sink, is_pointless, run, symptom };
+        rerun.progress(&format!(
+            "failed with {}; shrinking for up to {}",
+            faults(schedule),
+            humantime::format_duration(limit)
+        ));
+        let shrunk = shrink::shrink(schedule, suspects(&outcome, &trial), limit, &mut rerun);
+        outcome.comments.push(summary(&shrunk));
+        outcome.attachments.push((SHRUNK_FILE.to_owned(), shrunk.schedule.to_string().as_bytes().into()));
+        replay = Replay { file: SHRUNK_FILE, can_shrink: !shrunk.is_complete, ..replay };
+    }
+    AttemptOutcome { replay: Some(replay), ..outcome }
+}
+
+fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
+    for (number, history) in (1..).zip(trial.histories.lock().iter()) {
+        let name = if number == 1 { "history".to_owned() } else { format!("history-{number}") };
+        outcome.attachments.push((format!("{name}.txt"), sanitize::text(&history.listing()).as_bytes().into()));
+        match history.saved() {
+            Ok(bytes) => outcome.attachments.push((format!("{name}.bin"), bytes.into())),
+            Err(error) => outcome.comments.push(format!("cannot save `{name}.bin`: {error}")),
+        }
+        if let Some((history::Verdict::Invalid(_), rows)) = history.checked() {
+            outcome.counterexample = rows;
+        }
+    }
+}
+
+/// How many faults began before the wrong reply, or else before the failure.
+fn suspects(outcome: &AttemptOutcome, trial: &Trial) -> usize {
+    let wrong = outcome.counterexample.iter().find(|row| row.kind == SpanKind::Wrong);
+    trial.injected.lock().partition_point(|at| *at < wrong.map_or(Duration::MAX, |wrong| wrong.end))
+}
+
+fn faults(schedule: &Schedule) -> String {
+    match schedule.steps.len() {
+        1 => "1 fault".to_owned(),
+        count => format!("{count} faults"),
+    }
+}
+
+fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
+    let how = if *is_complete { "shrunk to" } else { "shrinking ended early, at" };
+    let rate = if *runs == 0 { String::new() } else { format!(", which failed {failed} of {runs} runs") };
+    let steps: String = schedule.steps.iter().map(|step| format!("\n  {step}")).collect();
+    format!("{how} {}{rate}{steps}", faults(schedule))
+}
+
+/// What two failures must share to count as the same one.
+#[derive(PartialEq)]
+struct Symptom {
+    verdict: Verdict,
+    location: Option<String>,
+    /// A crash and a cluster that does not recover both fail at the call of the nemesis.
+    is_timeout: bool,
+    checks: Vec<Discriminant<history::Verdict>>,
+}
+
+impl Symptom {
+    /// `None` unless the attempt failed.
+    fn of(test: &Test, outcome: &AttemptOutcome, trial: &Trial) -> Option<Self> {
+        let problem = outcome.problem.as_ref();
+        Some(Self {
+            verdict: Some(Verdict::of_attempt(test, problem)).filter(Verdict::fails)?,
+            location: problem.and_then(Problem::location),
+            is_timeout: matches!(problem, Some(Problem::Returned(error)) if error.error().is_some_and(Error::is_timeout)),
+            checks: trial.histories.lock().iter().filter_map(|it| Some(discriminant(&it.checked()?.0))).collect(),
+        })
+    }
+}
+
+struct Rerun<'a, R> {
+    test: &'a Test,
+    sink: &'a EventSink,
+    is_pointless: &'a dyn Fn() -> bool,
+    run: R,
+    symptom: Symptom,
+}
+
+impl<R> Rerun<'_, R> {
+    fn progress(&self, text: &str) {
+        self.sink.note(&self.test.path(), Note::Progress(text.to_owned()));
+    }
+}
+
+impl<R: Fn(&dyn Fn(&Scope)) -> AttemptOutcome> Subject for Rerun<'_, R> {
+    fn fails(&mut self, schedule: &Schedule, label: &str) -> Option<bool> {
+        if (self.is_pointless)() {
+            return None;
+        }
+        let trial = Arc::new(Trial { candidate: Some(schedule.clone()), ..Trial::default() });
+        let outcome = (self.run)(&|scope| trial.watch(scope));
+        // Only the first failure is reported.
+        if let Some(directory) = outcome.directory.as_ref().filter(|directory| directory.exists())
+            && let Err(error) = std::fs::remove_dir_all(directory)
+        {
+            self.progress(&format!("cannot remove `{}`: {error}", directory.display()));
+        }
+        let (fails, result) = match Symptom::of(self.test, &outcome, &trial) {
+            Some(Symptom { verdict: Verdict::Interrupted, .. }) => return None,
+            Some(symptom) if symptom == self.symptom => (true, "failed"),
+            Some(_) => (false, "failed in another way"),
+            None => (false, "passed"),
+        };
+        self.progress(&format!("shrinking: {}, {label}: {result}", faults(schedule)));
+        Some(fails)
+    }
+}

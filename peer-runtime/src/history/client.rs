@@ -1,0 +1,179 @@
+//! Records the operations of one client.
+
+use std::fmt::{self, Display};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::checker::Checker;
+use super::log::SharedLog;
+use super::operation::Outcome;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{self, Deadline};
+use crate::util::{io_thread, truncate};
+
+/// How many keys are in use at once.
+const KEYS: usize = 3;
+/// After this many successes, a new key replaces the oldest one. Errors do not count: the keys that were written before
+/// an outage must be read after it.
+const SUCCESSES_PER_KEY: usize = 60;
+/// How many bytes of an error are recorded.
+const ERROR_BYTES: usize = 300;
+
+/// Records operations in a [`History`](super::History). It sends nothing itself: your own client does.
+///
+/// ```no_run
+/// # use peer::history::{Client, Registers};
+/// # async fn put(node: &peer::Peer, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
+/// async fn write(client: &Client<Registers<u64>>, nodes: &peer::Nodes) {
+///     let (node, key, value) = (&nodes[client.random(nodes.len())], client.key(), client.unique());
+///     client.write(&key, value, put(node, &key, value)).await;
+/// }
+/// ```
+pub struct Client<C: Checker>(Arc<Shared<C>>);
+
+struct Shared<C: Checker> {
+    log: SharedLog<C>,
+    /// The number of the history.
+    history: usize,
+    rank: usize,
+    timeout: Duration,
+    random: Mutex<Xoshiro256PlusPlus>,
+    had_error: AtomicBool,
+}
+
+impl<C: Checker> Client<C> {
+    pub(super) fn new(log: SharedLog<C>, history: usize, rank: usize, timeout: Duration) -> Self {
+        let seed = (log.lock().operations.len() as u64) << 32 ^ rank as u64;
+        let random = Mutex::new(Xoshiro256PlusPlus::seed_from_u64(seed));
+        Self(Arc::new(Shared { log, history, rank, timeout, random, had_error: AtomicBool::new(false) }))
+    }
+
+    /// Returns the number of this client, from 0.
+    pub fn rank(&self) -> usize {
+        self.0.rank
+    }
+
+    /// Returns one of the three keys that all clients use now, such as `k0-17`. New keys replace them as operations
+    /// succeed, which keeps the check fast. No other history of this process has the same keys.
+    pub fn key(&self) -> String {
+        let oldest = self.0.log.lock().successes / SUCCESSES_PER_KEY;
+        format!("k{}-{}", self.0.history, oldest + self.random(KEYS))
+    }
+
+    /// Returns a number that no client of this history has got before, from 1.
+    pub fn unique(&self) -> u64 {
+        let mut log = self.0.log.lock();
+        log.last_unique += 1;
+        log.last_unique
+    }
+
+    /// Returns a random number below `count`, to choose a node or an operation.
+    ///
+    /// # Panics
+    /// If `count` is 0.
+    pub fn random(&self, count: usize) -> usize {
+        self.0.random.lock().random_range(0..count)
+    }
+
+    /// Runs `request`, records it as `input` with its reply, and returns the reply.
+    ///
+    /// After an error or the [`timeout`](super::History::timeout) of the history, the outcome is *unknown* and the
+    /// result is `None`. `request` must not send anything before it is polled, as is true of an `async fn`.
+    pub async fn call<E: Display>(
+        &self,
+        key: &str,
+        input: C::Input,
+        request: impl Future<Output = Result<C::Output, E>>,
+    ) -> Option<C::Output> {
+        self.record(key, input, request, Clone::clone).await
+    }
+
+    /// Records the beginning of an operation. Send the request afterwards, and record its outcome with the result.
+    pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
+        Invocation { index: self.0.log.lock().begin(self.0.rank, key, input), client: self.clone() }
+    }
+
+    pub(super) async fn record<T, E: Display>(
+        &self,
+        key: &str,
+        input: C::Input,
+        request: impl Future<Output = Result<T, E>>,
+        output: impl FnOnce(&T) -> C::Output,
+    ) -> Option<T> {
+        let invocation = self.invoke(key, input);
+        match io_thread::within(Deadline::of_user(self.0.timeout), request).await {
+            Some(Ok(reply)) => {
+                invocation.ok(output(&reply));
+                return Some(reply);
+            }
+            Some(Err(error)) => invocation.unknown(error),
+            None => invocation.unknown(format_args!("no reply after {}", timeouts::display(self.0.timeout))),
+        }
+        None
+    }
+
+    /// Whether an operation has ended without success since the last call.
+    pub(super) fn take_error(&self) -> bool {
+        self.0.had_error.swap(false, Ordering::Relaxed)
+    }
+}
+
+impl<C: Checker> Clone for Client<C> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<C: Checker> fmt::Debug for Client<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("rank", &self.0.rank).finish_non_exhaustive()
+    }
+}
+
+/// An operation that has begun. If it is dropped, its outcome is unknown.
+///
+/// ```no_run
+/// # use peer::history::{History, RegisterInput, RegisterOutput, Registers};
+/// # use std::io::ErrorKind;
+/// # fn put(key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
+/// # let client = History::<Registers<u64>>::new().client(0);
+/// let write = client.invoke("x", RegisterInput::Write(1));
+/// match put("x", 1) {
+///     Ok(()) => write.ok(RegisterOutput::Done),
+///     Err(error) if error.kind() == ErrorKind::ConnectionRefused => write.fail(error),
+///     Err(error) => write.unknown(error),
+/// }
+/// ```
+#[derive(Debug)]
+#[must_use = "the outcome is unknown unless `ok` or `fail` is called"]
+pub struct Invocation<C: Checker> {
+    client: Client<C>,
+    index: usize,
+}
+
+impl<C: Checker> Invocation<C> {
+    /// Records that the operation took effect, with this reply.
+    pub fn ok(self, output: C::Output) {
+        self.client.0.log.lock().end(self.index, Outcome::Ok(output));
+    }
+
+    /// Records that the operation has not taken effect, and never will.
+    pub fn fail(self, why: impl Display) {
+        self.error(Outcome::Fail, &why.to_string());
+    }
+
+    /// Records that the operation may have taken effect, or may do so later.
+    pub fn unknown(self, why: impl Display) {
+        self.error(Outcome::Unknown, &why.to_string());
+    }
+
+    fn error(self, outcome: fn(String) -> Outcome<C::Output>, why: &str) {
+        let why = truncate::start(why.lines().next().unwrap_or_default(), ERROR_BYTES);
+        self.client.0.had_error.store(true, Ordering::Relaxed);
+        self.client.0.log.lock().end(self.index, outcome(why.to_owned()));
+    }
+}

@@ -1,0 +1,73 @@
+//! Turns operations into the rows of a report.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::checker::{Checker, Clue, Op};
+use super::operation::Outcome;
+use crate::diag::span::{Span, SpanKind};
+
+/// The most characters of a request with its reply.
+const LONGEST: usize = 60;
+
+/// The operations that the clues name, by their beginning. `offset` is added to all times.
+pub(super) fn counterexample<C: Checker>(operations: &[&Op<C>], clues: &[Clue], offset: Duration) -> Vec<Span> {
+    let mut notes = BTreeMap::<usize, Vec<&str>>::new();
+    clues.iter().for_each(|(index, note)| notes.entry(*index).or_default().push(note));
+    let row = |(index, notes): (usize, Vec<&str>)| {
+        let operation = operations[index];
+        let kind = match operation.outcome {
+            _ if index == clues[0].0 => SpanKind::Wrong,
+            Outcome::Ok(_) => SpanKind::Ok,
+            Outcome::Fail(_) => SpanKind::Fail,
+            Outcome::Unknown(_) => SpanKind::Unknown,
+        };
+        Span {
+            kind,
+            begin: operation.begin + offset,
+            end: operation.end + offset,
+            client: operation.client,
+            text: shortened(&C::describe(&operation.input, operation.output()))
+                + &shortened(&problem(&operation.outcome)),
+            note: notes.join("; "),
+        }
+    };
+    notes.into_iter().map(row).collect()
+}
+
+/// The request, and its reply or error.
+pub(super) fn in_full<C: Checker>(operation: &Op<C>) -> String {
+    C::describe(&operation.input, operation.output()) + &problem(&operation.outcome)
+}
+
+fn problem<O>(outcome: &Outcome<O>) -> String {
+    match outcome {
+        Outcome::Ok(_) => String::new(),
+        Outcome::Fail(why) => format!(" (failed: {why})"),
+        Outcome::Unknown(why) if why.is_empty() => " (unknown)".to_owned(),
+        Outcome::Unknown(why) => format!(" (unknown: {why})"),
+    }
+}
+
+/// Removes the middle of a long text.
+fn shortened(text: &str) -> String {
+    let all: Vec<char> = text.chars().collect();
+    if all.len() <= LONGEST {
+        return text.to_owned();
+    }
+    all[..LONGEST / 3].iter().chain(&['…']).chain(&all[all.len() - LONGEST * 2 / 3..]).collect()
+}
+
+pub(super) fn times(begin: Duration, end: Duration) -> String {
+    format!("{:>8.4}s to {:>7.4}s", begin.as_secs_f64(), end.as_secs_f64())
+}
+
+/// A line for each row, each after a line break.
+pub(super) fn table(rows: &[Span]) -> String {
+    let width = rows.iter().map(|row| row.text.chars().count()).max().unwrap_or_default();
+    let line = |Span { kind, begin, end, client, text, note }: &Span| {
+        let mark = if *kind == SpanKind::Wrong { '>' } else { ' ' };
+        format!("\n{mark}{}  client {client:<2} {text:<width$}  {note}", times(*begin, *end))
+    };
+    rows.iter().map(line).collect()
+}

@@ -1,0 +1,34 @@
+//! A saved history: a line with the version, then the operations as MessagePack with named fields.
+
+use std::io::{Error, ErrorKind, Result};
+
+use serde::Deserialize;
+
+use super::checker::{Checker, Op};
+
+const MAGIC: &[u8] = b"peer history ";
+const VERSION: &[u8] = b"1\n";
+/// How deep values may be nested. More could overflow the stack in an unoptimized build.
+const DEPTH: usize = 64;
+
+pub(crate) fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
+    let mut bytes = [MAGIC, VERSION].concat();
+    rmp_serde::encode::write_named(&mut bytes, operations).map_err(Error::other)?;
+    Ok(bytes)
+}
+
+pub(crate) fn decode<C: Checker>(bytes: &[u8]) -> Result<Vec<Op<C>>> {
+    let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
+    let rest = bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("it is not a saved history, such as `history.bin`"))?;
+    let rest = rest.strip_prefix(VERSION).ok_or_else(|| invalid("its version is not 1; update `peer`"))?;
+    let mut decoder = rmp_serde::Deserializer::from_read_ref(rest);
+    decoder.set_max_depth(DEPTH);
+    let operations = Vec::<Op<C>>::deserialize(&mut decoder)
+        .map_err(|error| invalid(&format!("it is damaged, or was saved with another checker: {error}")))?;
+    let is_possible =
+        |operation: &Op<C>| operation.begin <= operation.end && u32::try_from(operation.end.as_secs()).is_ok();
+    if !operations.iter().all(is_possible) || !operations.is_sorted_by_key(|operation| operation.begin) {
+        return Err(invalid("it is damaged: its times are out of order"));
+    }
+    Ok(operations)
+}

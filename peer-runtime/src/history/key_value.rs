@@ -1,0 +1,206 @@
+//! A store of strings with get, put and append.
+
+use std::collections::{BTreeSet, HashMap};
+use std::fmt::Display;
+
+use serde::{Deserialize, Serialize};
+
+use super::checker::{Budget, Checker, Clue, Finding, Op};
+use super::client::Client;
+use super::linearizable::{self, Numbering, Translation};
+use super::search::{Machine, State};
+
+/// How many missing or repeated appends a counterexample shows.
+const LISTED: usize = 2;
+
+/// Checks that a store of strings is linearizable. Each key starts as `""`.
+///
+/// Appends of unique values find the most: every later get shows an append that was lost or applied twice.
+///
+/// ```no_run
+/// # use peer::history::{History, KeyValue};
+/// # async fn get(key: &str) -> std::io::Result<String> { Ok(String::new()) }
+/// # async fn append(key: &str, value: &str) -> std::io::Result<()> { Ok(()) }
+/// let history = History::<KeyValue>::new();
+/// let workload = history.clients(5, async |client| {
+///     let (key, value) = (client.key(), format!("[{}]", client.unique()));
+///     client.append(&key, &value, append(&key, &value)).await;
+///     client.get(&key, get(&key)).await;
+/// });
+/// ```
+#[derive(Debug)]
+pub struct KeyValue(());
+
+/// A request to a [`KeyValue`] store. The reply to a get is `Some` value, and any other reply is `None`.
+///
+/// ```no_run
+/// # use peer::history::{History, KeyValue, KeyValueInput};
+/// let client = History::<KeyValue>::new().client(0);
+/// client.invoke("colour", KeyValueInput::Put("blue".into())).ok(None);
+/// client.invoke("colour", KeyValueInput::Get).ok(Some("blue".into()));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum KeyValueInput {
+    /// Returns the value.
+    Get,
+    /// Replaces the value.
+    Put(String),
+    /// Adds to the end of the value.
+    Append(String),
+}
+
+use KeyValueInput::{Append, Get, Put};
+
+/// Each of these methods records `request` as [`call`](Self::call) does.
+impl Client<KeyValue> {
+    /// Records a get. `request` returns `""` for a missing key.
+    pub async fn get<E: Display>(&self, key: &str, request: impl Future<Output = Result<String, E>>) -> Option<String> {
+        self.record(key, Get, request, |value| Some(value.clone())).await
+    }
+
+    /// Records a put.
+    pub async fn put<E: Display>(
+        &self,
+        key: &str,
+        value: &str,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Option<()> {
+        self.record(key, Put(value.to_owned()), request, |()| None).await
+    }
+
+    /// Records an append.
+    pub async fn append<E: Display>(
+        &self,
+        key: &str,
+        value: &str,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Option<()> {
+        self.record(key, Append(value.to_owned()), request, |()| None).await
+    }
+}
+
+impl Checker for KeyValue {
+    type Input = KeyValueInput;
+    type Output = Option<String>;
+
+    fn describe(input: &KeyValueInput, output: Option<&Option<String>>) -> String {
+        match (input, output) {
+            (Get, Some(value)) => format!("get → {:?}", value.as_deref().unwrap_or_default()),
+            (Get, None) => "get".to_owned(),
+            (Put(value), _) => format!("put {value:?}"),
+            (Append(value), _) => format!("append {value:?}"),
+        }
+    }
+
+    fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {
+        let gets = operations.iter().filter(|operation| operation.input == Get);
+        let mut replies: Vec<&str> = gets.map(|get| text(get)).chain([""]).collect();
+        replies.sort_unstable_by(|one, other| other.cmp(one));
+        replies.dedup_by(|shorter, longer| longer.starts_with(*shorter));
+        replies.reverse();
+        let (prefixes, actions) = (Numbering::new(), Numbering::new());
+        let mut store = Store { operations, replies, prefixes, actions, appended: HashMap::new() };
+        store.state("");
+        linearizable::check(operations, store, budget)
+    }
+}
+
+/// What an operation wrote or read.
+fn text(operation: &Op<KeyValue>) -> &str {
+    match &operation.input {
+        Put(value) | Append(value) => value,
+        Get => operation.output().and_then(Option::as_deref).unwrap_or_default(),
+    }
+}
+
+/// Stands for all values with which no reply begins. No get fits until the next put, whatever is appended.
+const UNSEEN: State = State::MAX;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Action<'a> {
+    Is(State),
+    Store(State),
+    Append(&'a str),
+}
+
+struct Store<'a> {
+    operations: &'a [&'a Op<KeyValue>],
+    /// The replies that are no prefix of another one, sorted.
+    replies: Vec<&'a str>,
+    /// A state is the first reply that begins with the value, and the length of the value.
+    prefixes: Numbering<(usize, usize)>,
+    actions: Numbering<Action<'a>>,
+    /// The results of appends, by state and action.
+    appended: HashMap<(State, usize), State>,
+}
+
+impl Store<'_> {
+    fn state(&mut self, value: &str) -> State {
+        let first = self.replies.partition_point(|reply| *reply < value);
+        let is_seen = self.replies.get(first).is_some_and(|reply| reply.starts_with(value));
+        if is_seen { self.prefixes.add((first, value.len())) } else { UNSEEN }
+    }
+
+    /// What is wrong with `append` in the reply of `get`.
+    fn flaw(&self, append: &Op<KeyValue>, get: &Op<KeyValue>) -> Option<String> {
+        let changes = || self.operations.iter().filter(|other| other.input != Get && other.begin <= get.end);
+        let is_kept = || changes().all(|other| !matches!(other.input, Put(_)) || other.precedes(append));
+        let is_unique = || changes().filter(|other| text(other).contains(text(append))).count() == 1;
+        match text(get).matches(text(append)).count() {
+            0 if append.precedes(get) && is_kept() => Some("missing from the reply".to_owned()),
+            1 if append.has_failed() && is_unique() => Some("is in the reply".to_owned()),
+            count @ 2.. if is_unique() => Some(format!("is in the reply {count} times")),
+            _ => None,
+        }
+    }
+}
+
+impl Machine for Store<'_> {
+    fn step(&mut self, state: State, action: usize) -> Option<State> {
+        match self.actions.values[action] {
+            Action::Is(value) => (state == value).then_some(state),
+            Action::Store(value) => Some(value),
+            Action::Append(_) if state == UNSEEN => Some(UNSEEN),
+            Action::Append(end) => self.appended.get(&(state, action)).copied().or_else(|| {
+                let (reply, length) = self.prefixes.values[state];
+                let next = self.state(&[&self.replies[reply][..length], end].concat());
+                self.appended.insert((state, action), next);
+                Some(next)
+            }),
+        }
+    }
+
+    fn bytes(&self) -> usize {
+        self.appended.capacity() * size_of::<[usize; 4]>()
+    }
+}
+
+impl Translation for Store<'_> {
+    fn is_read(&self, operation: usize) -> bool {
+        self.operations[operation].input == Get
+    }
+
+    fn action(&mut self, operation: usize) -> Option<usize> {
+        let operation = self.operations[operation];
+        let value = text(operation);
+        let action = match operation.input {
+            Get => Action::Is(self.state(value)),
+            Put(_) => Action::Store(self.state(value)),
+            Append(_) if operation.is_ok() || self.replies.iter().any(|reply| reply.contains(value)) => {
+                Action::Append(value)
+            }
+            Append(_) => return None,
+        };
+        (operation.is_ok() || action != Action::Store(UNSEEN)).then(|| self.actions.add(action))
+    }
+
+    fn clues(&self, wrong: usize, _: &BTreeSet<State>) -> Vec<Clue> {
+        let get = self.operations[wrong];
+        let earlier = || self.operations.iter().enumerate().rev().filter(|(_, other)| other.begin <= get.end);
+        let appends = earlier().filter(|(_, other)| matches!(other.input, Append(_)));
+        let flawed = appends.filter_map(|(index, append)| Some((index, self.flaw(append, get)?)));
+        let put = earlier().find(|(_, other)| matches!(&other.input, Put(value) if text(get).starts_with(value)));
+        flawed.take(LISTED).chain(put.map(|(index, _)| (index, "the reply begins with this".to_owned()))).collect()
+    }
+}

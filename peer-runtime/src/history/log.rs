@@ -1,0 +1,104 @@
+//! The operations that a history and its clients share.
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use super::checker::{Checker, Op};
+use super::operation::{Operation, Outcome};
+use super::verdict::Verdict;
+use super::{explain, file};
+use crate::diag::span::Span;
+use crate::util::mutex::Mutex;
+
+pub(super) struct Log<C: Checker> {
+    pub(super) since: Instant,
+    /// From the start of the test until `since`. Reports add it, to show the same times as the timeline.
+    pub(super) offset: Duration,
+    /// The time of the last event.
+    latest: Duration,
+    pub(super) operations: Vec<Op<C>>,
+    pub(super) successes: usize,
+    pub(super) last_unique: u64,
+    /// Alive while `History::clients` runs.
+    pub(super) workload: Weak<()>,
+    /// The last verdict, and its counterexample.
+    pub(super) checked: Option<(Verdict, Vec<Span>)>,
+}
+
+pub(super) type SharedLog<C> = Arc<Mutex<Log<C>>>;
+
+impl<C: Checker> Log<C> {
+    pub(super) fn new(operations: Vec<Op<C>>) -> Self {
+        Self {
+            since: Instant::now(),
+            offset: Duration::ZERO,
+            latest: operations.iter().map(|operation| operation.end).max().unwrap_or_default(),
+            operations,
+            successes: 0,
+            last_unique: 0,
+            workload: Weak::new(),
+            checked: None,
+        }
+    }
+
+    /// No two events have the same time, even with a coarse clock.
+    fn now(&mut self) -> Duration {
+        self.latest = self.since.elapsed().max(self.latest + Duration::from_nanos(1));
+        self.latest
+    }
+
+    /// Returns the index of the new operation.
+    pub(super) fn begin(&mut self, client: usize, key: &str, input: C::Input) -> usize {
+        let (begin, outcome) = (self.now(), Outcome::Unknown(String::new()));
+        self.operations.push(Operation { client, key: key.to_owned(), input, begin, end: begin, outcome });
+        self.operations.len() - 1
+    }
+
+    pub(super) fn end(&mut self, index: usize, outcome: Outcome<C::Output>) {
+        self.successes += usize::from(matches!(outcome, Outcome::Ok(_)));
+        self.operations[index].end = self.now();
+        self.operations[index].outcome = outcome;
+    }
+}
+
+/// A history with any checker, as the nemesis and the bundle see it.
+pub(crate) trait Recording: Send + Sync {
+    /// How many operations have succeeded. `None` unless `History::clients` runs.
+    fn progress(&self) -> Option<usize>;
+    /// The last operation that ended without success.
+    fn last_error(&self) -> Option<String>;
+    fn checked(&self) -> Option<(Verdict, Vec<Span>)>;
+    fn saved(&self) -> io::Result<Vec<u8>>;
+    /// A line for each operation.
+    fn listing(&self) -> String;
+}
+
+impl<C: Checker> Recording for Mutex<Log<C>> {
+    fn progress(&self) -> Option<usize> {
+        let log = self.lock();
+        log.workload.upgrade().map(|_| log.successes)
+    }
+
+    fn last_error(&self) -> Option<String> {
+        let is_error = |operation: &&Op<C>| !operation.is_ok() && operation.end > operation.begin;
+        self.lock().operations.iter().rfind(is_error).map(explain::in_full::<C>)
+    }
+
+    fn checked(&self) -> Option<(Verdict, Vec<Span>)> {
+        self.lock().checked.clone()
+    }
+
+    fn saved(&self) -> io::Result<Vec<u8>> {
+        file::encode::<C>(&self.lock().operations)
+    }
+
+    fn listing(&self) -> String {
+        let log = self.lock();
+        let line = |operation: &Op<C>| {
+            let times = explain::times(operation.begin + log.offset, operation.end + log.offset);
+            format!("{times}  client {}  {:?}  {}\n", operation.client, operation.key, explain::in_full::<C>(operation))
+        };
+        log.operations.iter().map(line).collect()
+    }
+}

@@ -1,0 +1,141 @@
+//! Linearizability for a model that the user writes.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::hash::{Hash, Hasher};
+use std::rc::Rc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::checker::{Budget, Checker, Clue, Finding, Op};
+use super::linearizable::{self, Numbering, Translation};
+use super::search::{Machine, State};
+
+/// How many of the possible replies a report lists.
+const LISTED: usize = 4;
+/// The bytes that the tables and the allocator need for a state.
+const STATE_BYTES: usize = 128;
+
+/// A sequential version of your system: the state of one key. Each key starts with the default value.
+///
+/// ```
+/// use peer::history::{History, Model, Verdict};
+///
+/// #[derive(Clone, Default, PartialEq, Eq, Hash)]
+/// struct Counter(u64);
+///
+/// impl Model for Counter {
+///     type Input = u64;
+///     type Output = u64;
+///
+///     fn apply(&mut self, amount: &u64) -> u64 {
+///         self.0 += amount;
+///         self.0
+///     }
+/// }
+///
+/// let history = History::<Counter>::new();
+/// history.client(0).invoke("visits", 2).unknown("timed out");
+/// history.client(1).invoke("visits", 1).ok(3);
+/// assert_eq!(history.verdict(), Verdict::Valid);
+/// ```
+pub trait Model: Clone + Default + Eq + Hash + 'static {
+    /// A request, usually an enum.
+    type Input: Clone + Debug + PartialEq + Send + Serialize + DeserializeOwned;
+    /// A reply.
+    type Output: Clone + Debug + PartialEq + Send + Serialize + DeserializeOwned;
+
+    /// Executes a request, and returns the right reply. It must be deterministic, and accept any request in any state.
+    fn apply(&mut self, input: &Self::Input) -> Self::Output;
+
+    /// Whether a request never changes the state. This only makes the check faster.
+    fn is_read(_input: &Self::Input) -> bool {
+        false
+    }
+}
+
+impl<M: Model> Checker for M {
+    type Input = <M as Model>::Input;
+    type Output = <M as Model>::Output;
+
+    fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String {
+        output.map_or_else(|| format!("{input:?}"), |output| format!("{input:?} → {output:?}"))
+    }
+
+    fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {
+        let mut states = Numbering::new();
+        states.add(Rc::new(M::default()));
+        linearizable::check(operations, Interpreter { operations, states, unknown: Vec::new(), bytes: 0 }, budget)
+    }
+}
+
+/// An action is the index of an operation.
+struct Interpreter<'a, M: Model> {
+    operations: &'a [&'a Op<M>],
+    states: Numbering<Rc<M>>,
+    /// An operation for each distinct request without a reply.
+    unknown: Vec<usize>,
+    bytes: usize,
+}
+
+impl<M: Model> Machine for Interpreter<'_, M> {
+    fn step(&mut self, state: State, action: usize) -> Option<State> {
+        let (mut model, operation) = (M::clone(&self.states.values[state]), self.operations[action]);
+        let right = model.apply(&operation.input);
+        if operation.output().is_some_and(|output| *output != right) {
+            return None;
+        }
+        let known = self.states.values.len();
+        let next = self.states.add(Rc::new(model));
+        if next == known {
+            let mut hashed = ByteCount(0);
+            self.states.values[next].hash(&mut hashed);
+            // A collection may be half empty.
+            self.bytes += STATE_BYTES + size_of::<M>() + 2 * hashed.0;
+        }
+        Some(next)
+    }
+
+    fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+impl<M: Model> Translation for Interpreter<'_, M> {
+    fn is_read(&self, operation: usize) -> bool {
+        M::is_read(&self.operations[operation].input)
+    }
+
+    fn action(&mut self, index: usize) -> Option<usize> {
+        let operation = self.operations[index];
+        if !operation.is_ok() {
+            match self.unknown.iter().find(|other| self.operations[**other].input == operation.input) {
+                Some(same) => return Some(*same),
+                None => self.unknown.push(index),
+            }
+        }
+        Some(index)
+    }
+
+    fn clues(&self, wrong: usize, states: &BTreeSet<State>) -> Vec<Clue> {
+        let reply = |state: &State| M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input);
+        let replies: BTreeSet<String> = states.iter().map(|state| format!("{:?}", reply(state))).collect();
+        let more = if replies.len() > LISTED { " or …" } else { "" };
+        let listed: Vec<String> = replies.into_iter().take(LISTED).collect();
+        vec![(wrong, format!("the model returns {}{more}", listed.join(" or ")))]
+    }
+}
+
+/// Estimates the size of a value, with what it owns, by the bytes that it hashes.
+struct ByteCount(usize);
+
+impl Hasher for ByteCount {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len().max(size_of::<usize>());
+    }
+
+    fn finish(&self) -> u64 {
+        self.0 as u64
+    }
+}

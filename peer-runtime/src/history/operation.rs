@@ -1,0 +1,48 @@
+//! One request of a client, and its outcome. Saved histories contain these names.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Times count from the creation of the history.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Operation<I, O> {
+    pub(super) client: usize,
+    pub(super) key: String,
+    pub(super) input: I,
+    pub(super) begin: Duration,
+    /// When the client got its reply or gave up. Equals `begin` while the client waits.
+    pub(super) end: Duration,
+    pub(super) outcome: Outcome<O>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Outcome<O> {
+    Ok(O),
+    /// The operation has no effect, for this reason.
+    Fail(String),
+    /// The operation may take effect at any time after its beginning, or never.
+    Unknown(String),
+}
+
+impl<I, O> Operation<I, O> {
+    pub(super) fn output(&self) -> Option<&O> {
+        match &self.outcome {
+            Outcome::Ok(output) => Some(output),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_ok(&self) -> bool {
+        matches!(self.outcome, Outcome::Ok(_))
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.outcome, Outcome::Fail(_))
+    }
+
+    /// Whether this operation succeeded before `other` began.
+    pub(super) fn precedes(&self, other: &Self) -> bool {
+        self.is_ok() && self.end < other.begin
+    }
+}

@@ -1,0 +1,224 @@
+//! Registers with compare-and-set.
+
+use std::collections::BTreeSet;
+use std::fmt::{Debug, Display};
+use std::hash::Hash;
+use std::marker::PhantomData;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::checker::{Budget, Checker, Clue, Finding, Op};
+use super::client::Client;
+use super::linearizable::{self, Numbering, Translation};
+use super::operation::Operation;
+use super::search::{Machine, State};
+
+/// Checks that each key is a linearizable register, which starts empty.
+///
+/// ```no_run
+/// # use peer::history::{History, Registers};
+/// # async fn get(key: &str) -> std::io::Result<Option<u64>> { Ok(None) }
+/// # async fn swap(key: &str, old: Option<u64>, new: u64) -> std::io::Result<bool> { Ok(true) }
+/// let history = History::<Registers<u64>>::new();
+/// let workload = history.clients(5, async |client| {
+///     let (key, new) = (client.key(), client.unique());
+///     if let Some(old) = client.read(&key, get(&key)).await {
+///         client.compare_and_set(&key, old, new, swap(&key, old, new)).await;
+///     }
+/// });
+/// ```
+#[derive(Debug)]
+pub struct Registers<V>(PhantomData<V>);
+
+/// A request to one of the [`Registers`]. See [`Invocation`](super::Invocation) for an example.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RegisterInput<V> {
+    /// Returns the value.
+    Read,
+    /// Replaces the value.
+    Write(V),
+    /// Empties the register.
+    Delete,
+    /// Writes the second value if the register has the first.
+    CompareAndSet(Option<V>, V),
+}
+
+/// The reply to a [`RegisterInput`]. See [`Invocation`](super::Invocation) for an example.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RegisterOutput<V> {
+    /// A read returned this value.
+    Value(V),
+    /// A read found no value.
+    Empty,
+    /// A write, a delete or a compare-and-set took effect.
+    Done,
+    /// A compare-and-set found another value.
+    Mismatch,
+}
+
+use RegisterInput::{CompareAndSet, Delete, Read, Write};
+use RegisterOutput::{Done, Empty, Mismatch, Value};
+
+/// Each of these methods records `request` as [`call`](Self::call) does.
+impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Registers<V>> {
+    /// Records a read. `request` returns `None` for an empty register.
+    pub async fn read<E: Display>(
+        &self,
+        key: &str,
+        request: impl Future<Output = Result<Option<V>, E>>,
+    ) -> Option<Option<V>> {
+        self.record(key, Read, request, |value| value.clone().map_or(Empty, Value)).await
+    }
+
+    /// Records a write.
+    pub async fn write<E: Display>(
+        &self,
+        key: &str,
+        value: V,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Option<()> {
+        self.record(key, Write(value), request, |()| Done).await
+    }
+
+    /// Records a delete.
+    pub async fn delete<E: Display>(&self, key: &str, request: impl Future<Output = Result<(), E>>) -> Option<()> {
+        self.record(key, Delete, request, |()| Done).await
+    }
+
+    /// Records a compare-and-set. `request` returns whether the register had the value `old`.
+    pub async fn compare_and_set<E: Display>(
+        &self,
+        key: &str,
+        old: Option<V>,
+        new: V,
+        request: impl Future<Output = Result<bool, E>>,
+    ) -> Option<bool> {
+        self.record(key, CompareAndSet(old, new), request, |matched| if *matched { Done } else { Mismatch }).await
+    }
+}
+
+impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Registers<V> {
+    type Input = RegisterInput<V>;
+    type Output = RegisterOutput<V>;
+
+    fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String {
+        let request = match input {
+            Read => "read".to_owned(),
+            Write(value) => format!("write {value:?}"),
+            Delete => "delete".to_owned(),
+            CompareAndSet(Some(old), new) => format!("compare-and-set {old:?} to {new:?}"),
+            CompareAndSet(None, new) => format!("compare-and-set empty to {new:?}"),
+        };
+        match output {
+            Some(Value(value)) => format!("{request} → {value:?}"),
+            Some(Empty) => format!("{request} → empty"),
+            Some(Mismatch) => format!("{request} → mismatch"),
+            Some(Done) | None => request,
+        }
+    }
+
+    fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {
+        let mut values = Numbering::new();
+        for value in [None].into_iter().chain(operations.iter().filter_map(|operation| compared(operation))) {
+            values.add(value);
+        }
+        let has_mismatch = operations.iter().any(|operation| matches!(operation.output(), Some(Mismatch)));
+        linearizable::check(
+            operations,
+            Register { operations, values, has_mismatch, actions: Numbering::new() },
+            budget,
+        )
+    }
+}
+
+type RegisterOp<V> = Operation<RegisterInput<V>, RegisterOutput<V>>;
+
+/// The value that an operation read or expected.
+fn compared<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
+    match (&operation.input, operation.output()) {
+        (Read, Some(Value(value))) => Some(Some(value)),
+        (Read, Some(Empty)) => Some(None),
+        (CompareAndSet(old, _), _) => Some(old.as_ref()),
+        _ => None,
+    }
+}
+
+/// The value that an operation tried to store.
+fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
+    match &operation.input {
+        Write(value) | CompareAndSet(_, value) => Some(Some(value)),
+        Delete => Some(None),
+        Read => None,
+    }
+}
+
+/// Stands for all values that no operation read or expected. No reply distinguishes them.
+const UNSEEN: State = State::MAX;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Action {
+    Store(State),
+    /// A read swaps a value for itself.
+    Swap(State, State),
+    IsNot(State),
+    /// The reply belongs to another kind of request.
+    Impossible,
+}
+
+struct Register<'a, V> {
+    operations: &'a [&'a RegisterOp<V>],
+    values: Numbering<Option<&'a V>>,
+    has_mismatch: bool,
+    actions: Numbering<Action>,
+}
+
+impl<V> Machine for Register<'_, V> {
+    fn step(&mut self, state: State, action: usize) -> Option<State> {
+        match self.actions.values[action] {
+            Action::Store(new) => Some(new),
+            Action::Swap(old, new) if state == old => Some(new),
+            Action::IsNot(other) if state != other => Some(state),
+            _ => None,
+        }
+    }
+}
+
+impl<V: Eq + Hash> Translation for Register<'_, V> {
+    fn is_read(&self, operation: usize) -> bool {
+        let operation = self.operations[operation];
+        matches!((&operation.input, operation.output()), (Read, _) | (_, Some(Mismatch)))
+    }
+
+    fn action(&mut self, operation: usize) -> Option<usize> {
+        let operation = self.operations[operation];
+        let state = |value: Option<_>| value.and_then(|value| self.values.get(&value)).unwrap_or(UNSEEN);
+        let (old, new) = (state(compared(operation)), state(written(operation)));
+        Some(self.actions.add(match (&operation.input, operation.output()) {
+            // An unseen value can explain only a mismatch.
+            (_, None) if new == UNSEEN && !self.has_mismatch => return None,
+            (Read, Some(Value(_) | Empty)) => Action::Swap(old, old),
+            (Write(_) | Delete, Some(Done) | None) => Action::Store(new),
+            (CompareAndSet(..), Some(Done) | None) => Action::Swap(old, new),
+            (CompareAndSet(..), Some(Mismatch)) => Action::IsNot(old),
+            _ => Action::Impossible,
+        }))
+    }
+
+    fn clues(&self, wrong: usize, _: &BTreeSet<State>) -> Vec<Clue> {
+        let (end, Some(value)) = (self.operations[wrong].end, compared(self.operations[wrong])) else {
+            return Vec::new();
+        };
+        let is_source = |(index, other): &(usize, &&RegisterOp<V>)| {
+            *index != wrong && other.begin <= end && written(other) == Some(value)
+        };
+        let sources = self.operations.iter().enumerate().filter(is_source);
+        match sources.max_by_key(|(index, other)| (!other.has_failed() && !self.is_read(*index), *index)) {
+            Some((source, _)) => vec![(source, "the last write of that value".to_owned())],
+            None if value.is_some() => vec![(wrong, "no operation had written this value".to_owned())],
+            None => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Searches for an order of concurrent operations that explains every reply.
+//!
+//! The search is depth first, and remembers dead ends. Operations without a reply would make it exponential, since each
+//! stays open for ever. So it tries them last, and only where they make a difference.
+
+use std::collections::{BTreeSet, HashMap};
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::checker::Budget;
+
+/// The search reads the clock once in this many steps.
+const STEPS_PER_READING: usize = 64;
+/// The bytes of a remembered position besides its lists, with the overhead of the table and the allocator.
+const POSITION_BYTES: usize = 256;
+
+/// The number of a state. The initial state is 0.
+pub(super) type State = usize;
+
+/// A model whose states and operations are numbers.
+pub(super) trait Machine {
+    /// The state after an action, or `None` if the action has another reply in this state.
+    fn step(&mut self, state: State, action: usize) -> Option<State>;
+
+    /// The memory that its states use.
+    fn bytes(&self) -> usize {
+        0
+    }
+}
+
+/// An operation that the search has to place.
+pub(super) struct Call {
+    /// Its index among the operations of its key.
+    pub(super) operation: usize,
+    /// Calls with the same action are interchangeable.
+    pub(super) action: usize,
+    /// Whether it changes no state in which its reply is right.
+    pub(super) is_read: bool,
+    pub(super) begin: Duration,
+    /// `Duration::MAX` without a reply.
+    pub(super) end: Duration,
+}
+
+pub(super) enum Searched {
+    Found,
+    /// The first operation whose reply no order explains, and the states in which it was tried.
+    Impossible(usize, BTreeSet<State>),
+    OutOfSteps,
+    OutOfTime,
+    OutOfMemory,
+}
+
+#[derive(Default, PartialEq, Eq, Hash)]
+struct Position {
+    state: State,
+    /// How many calls have begun.
+    begun: usize,
+    /// The calls that have begun and must still be placed, the earliest reply first.
+    open: Vec<usize>,
+}
+
+/// The calls without a reply that have begun and may still be placed, in ascending order.
+type Spare = Rc<Vec<usize>>;
+
+#[derive(Default)]
+struct Frame {
+    position: Position,
+    spare: Spare,
+    /// How many of the open and spare calls were tried.
+    tried: usize,
+    /// The previous state, if a spare call led here.
+    before_spare: Option<State>,
+}
+
+struct Search<'a> {
+    machine: &'a mut dyn Machine,
+    /// Sorted by their end.
+    calls: &'a [Call],
+    by_begin: Vec<usize>,
+    /// By the first open call.
+    dead_ends: Vec<HashMap<Position, Vec<Spare>>>,
+}
+
+pub(super) fn search(machine: &mut dyn Machine, calls: &mut [Call], budget: Budget) -> Searched {
+    calls.sort_by_key(|call| call.end);
+    let mut by_begin: Vec<usize> = (0..calls.len()).collect();
+    by_begin.sort_by_key(|call| calls[*call].begin);
+    let dead_ends = calls.iter().map(|_| HashMap::new()).collect();
+    Search { machine, calls, by_begin, dead_ends }.run(budget)
+}
+
+impl Search<'_> {
+    fn run(mut self, budget: Budget) -> Searched {
+        let mut stack = vec![self.begin_calls(Frame::default())];
+        let (mut bytes, mut furthest) = (0, 0);
+        for step in 0..budget.steps {
+            let Some(frame) = stack.last_mut() else {
+                let states = self.dead_ends[furthest].keys().map(|position| position.state);
+                return Searched::Impossible(self.calls[furthest].operation, states.collect());
+            };
+            let Some(&due) = frame.position.open.first() else { return Searched::Found };
+            if bytes + self.machine.bytes() > budget.bytes {
+                return Searched::OutOfMemory;
+            }
+            if step % STEPS_PER_READING == 0 && budget.deadline.left().is_zero() {
+                return Searched::OutOfTime;
+            }
+            if let Some((choice, state)) = self.choose(frame) {
+                let next = self.place(frame, choice, state);
+                if !self.is_dead_end(&next) {
+                    let spare = if Rc::ptr_eq(&next.spare, &frame.spare) { 0 } else { next.spare.capacity() };
+                    bytes += POSITION_BYTES + size_of::<usize>() * (next.position.open.capacity() + spare);
+                    stack.push(next);
+                }
+            } else if let Some(Frame { position, spare, .. }) = stack.pop() {
+                furthest = furthest.max(due);
+                let known = self.dead_ends[due].entry(position).or_default();
+                known.retain(|other| !is_subset(other, &spare));
+                known.push(spare);
+            }
+        }
+        Searched::OutOfSteps
+    }
+
+    /// The next call to try, as an index into the open calls followed by the spare ones, and the state after it.
+    fn choose(&mut self, frame: &mut Frame) -> Option<(usize, State)> {
+        let (calls, state) = (self.calls, frame.position.state);
+        let (open, spare) = (&frame.position.open[..], &frame.spare[..]);
+        let count = open.len() + spare.len();
+        // A read that fits now rules out no order, so there is no need to try anything else.
+        let fits = |call: &usize| calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some();
+        if frame.tried == 0
+            && let Some(read) = open.iter().position(fits)
+        {
+            frame.tried = count;
+            return Some((read, state));
+        }
+        let call = |choice: usize| &calls[if choice < open.len() { open[choice] } else { spare[choice - open.len()] }];
+        while frame.tried < count {
+            let choice = frame.tried;
+            frame.tried += 1;
+            let Call { action, is_read: false, .. } = *call(choice) else { continue };
+            let Some(next) = self.machine.step(state, action) else { continue };
+            let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
+                // The previous frame reaches the same state, and keeps its spare call.
+                || frame.before_spare.is_some_and(|before| self.machine.step(before, action) == Some(next))
+                // Of interchangeable calls, the most urgent one goes first.
+                || (0..choice).any(|earlier| call(earlier).action == action);
+            if !is_pointless {
+                return Some((choice, next));
+            }
+        }
+        None
+    }
+
+    fn place(&self, frame: &Frame, choice: usize, state: State) -> Frame {
+        let (mut open, mut spare) = (frame.position.open.clone(), Rc::clone(&frame.spare));
+        let of_spare = choice.checked_sub(open.len());
+        match of_spare {
+            Some(choice) => Rc::make_mut(&mut spare).remove(choice),
+            None => open.remove(choice),
+        };
+        let position = Position { state, begun: frame.position.begun, open };
+        self.begin_calls(Frame { position, spare, tried: 0, before_spare: of_spare.map(|_| frame.position.state) })
+    }
+
+    /// Adds the calls that begin before the next reply.
+    fn begin_calls(&self, mut frame: Frame) -> Frame {
+        let Position { begun, open, .. } = &mut frame.position;
+        while let Some(&next) = self.by_begin.get(*begun)
+            && open.first().is_none_or(|due| self.calls[next].begin <= self.calls[*due].end)
+        {
+            let list = if self.calls[next].end == Duration::MAX { Rc::make_mut(&mut frame.spare) } else { &mut *open };
+            list.insert(list.partition_point(|call| *call < next), next);
+            *begun += 1;
+        }
+        frame
+    }
+
+    /// A position that failed also fails with fewer spare calls.
+    fn is_dead_end(&self, Frame { position, spare, .. }: &Frame) -> bool {
+        let known = position.open.first().and_then(|due| self.dead_ends[*due].get(position));
+        known.is_some_and(|known| known.iter().any(|other| is_subset(spare, other)))
+    }
+}
+
+fn is_subset(part: &Spare, whole: &Spare) -> bool {
+    let mut rest = whole.iter();
+    Rc::ptr_eq(part, whole) || part.len() <= whole.len() && part.iter().all(|call| rest.any(|other| other == call))
+}

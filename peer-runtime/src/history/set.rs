@@ -1,0 +1,141 @@
+//! Sets that must neither lose nor invent elements.
+
+use std::collections::{HashMap, HashSet};
+use std::fmt::{Debug, Display};
+use std::hash::Hash;
+use std::marker::PhantomData;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::checker::{Budget, Checker, Finding, Op};
+use super::client::Client;
+use super::operation::Operation;
+
+/// How many lost or invented elements a counterexample shows.
+const LISTED: usize = 4;
+
+/// Checks that each key is a set that neither loses nor invents elements.
+///
+/// The last read must begin after all acknowledged adds, and contain their elements. Earlier reads may be stale. No read
+/// may contain an element that was not added. Order and duplicates do not matter.
+///
+/// ```no_run
+/// # use peer::history::{History, Set};
+/// # async fn publish(message: u64) -> std::io::Result<()> { Ok(()) }
+/// # async fn drain() -> std::io::Result<Vec<u64>> { Ok(Vec::new()) }
+/// # async fn test() -> peer::Result {
+/// let history = History::<Set<u64>>::new();
+/// history.client(0).add("orders", 7, publish(7)).await;
+/// history.client(0).read("orders", drain()).await;
+/// history.check().await
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct Set<T>(PhantomData<T>);
+
+/// A request to a [`Set`]. The reply to a read has the elements, and the reply to an add is empty.
+///
+/// ```no_run
+/// # use peer::history::{History, Set, SetInput};
+/// History::<Set<u64>>::new().client(0).invoke("orders", SetInput::Add(7)).fail("the queue is full");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum SetInput<T> {
+    /// Adds an element.
+    Add(T),
+    /// Returns all elements.
+    Read,
+}
+
+/// Each of these methods records `request` as [`call`](Self::call) does.
+impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Set<T>> {
+    /// Records an add.
+    pub async fn add<E: Display>(
+        &self,
+        key: &str,
+        element: T,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Option<()> {
+        self.record(key, SetInput::Add(element), request, |()| Vec::new()).await
+    }
+
+    /// Records a read of all elements.
+    pub async fn read<E: Display>(
+        &self,
+        key: &str,
+        request: impl Future<Output = Result<Vec<T>, E>>,
+    ) -> Option<Vec<T>> {
+        self.record(key, SetInput::Read, request, Vec::clone).await
+    }
+}
+
+impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Set<T> {
+    type Input = SetInput<T>;
+    type Output = Vec<T>;
+
+    fn describe(input: &SetInput<T>, output: Option<&Vec<T>>) -> String {
+        match (input, output) {
+            (SetInput::Add(element), _) => format!("add {element:?}"),
+            (SetInput::Read, Some(all)) if all.len() <= LISTED => format!("read → {all:?}"),
+            (SetInput::Read, Some(all)) => format!("read → {} elements", all.len()),
+            (SetInput::Read, None) => "read".to_owned(),
+        }
+    }
+
+    fn check(operations: &[&Op<Self>], _: Budget) -> Finding {
+        let (mut adds, mut reads) = (Vec::new(), Vec::new());
+        for (index, operation) in operations.iter().enumerate() {
+            match &operation.input {
+                SetInput::Add(element) => adds.push((index, element)),
+                SetInput::Read => reads.extend(operation.output().map(|elements| (index, &elements[..]))),
+            }
+        }
+        let set = Elements { operations, adds, reads };
+        set.invented().unwrap_or_else(|| set.lost())
+    }
+}
+
+/// The adds and the successful reads of a set, each with its index in `operations`.
+struct Elements<'a, T> {
+    operations: &'a [&'a Operation<SetInput<T>, Vec<T>>],
+    adds: Vec<(usize, &'a T)>,
+    reads: Vec<(usize, &'a [T])>,
+}
+
+impl<T: Debug + Eq + Hash> Elements<'_, T> {
+    fn invented(&self) -> Option<Finding> {
+        let possible = self.adds.iter().rev().filter(|(add, _)| !self.operations[*add].has_failed());
+        let since: HashMap<_, _> = possible.map(|(add, element)| (*element, self.operations[*add].begin)).collect();
+        self.reads.iter().find_map(|&(read, elements)| {
+            let is_invented = |element: &&T| since.get(element).is_none_or(|since| *since > self.operations[read].end);
+            let invented: Vec<&T> = elements.iter().filter(is_invented).take(LISTED).collect();
+            (!invented.is_empty()).then(|| {
+                let tried = self.adds.iter().filter(|(_, element)| invented.contains(element)).take(LISTED);
+                let mut clues = vec![(read, format!("contains {invented:?}"))];
+                clues.extend(tried.map(|(add, _)| (*add, "is in the reply".to_owned())));
+                Finding::Invalid { what: "has elements that were not added".to_owned(), clues }
+            })
+        })
+    }
+
+    fn lost(&self) -> Finding {
+        let acknowledged: Vec<_> = self.adds.iter().filter(|(add, _)| self.operations[*add].is_ok()).collect();
+        let is_final =
+            |read: usize| acknowledged.iter().all(|(add, _)| self.operations[*add].precedes(self.operations[read]));
+        let Some(&(read, elements)) = self.reads.last().filter(|(read, _)| is_final(*read)) else {
+            return Finding::Undecided(
+                "no read succeeded after the last add; read the set when the workload has ended",
+            );
+        };
+        let present: HashSet<&T> = elements.iter().collect();
+        let lost: Vec<_> = acknowledged.iter().filter(|(_, element)| !present.contains(element)).collect();
+        if lost.is_empty() {
+            return Finding::Valid;
+        }
+        let mut clues = vec![(read, "the last read".to_owned())];
+        clues.extend(lost.iter().take(LISTED).map(|(add, _)| (*add, "lost".to_owned())));
+        Finding::Invalid { what: format!("lost {} of {} acknowledged elements", lost.len(), acknowledged.len()), clues }
+    }
+}

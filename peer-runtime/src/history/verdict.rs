@@ -1,0 +1,94 @@
+//! Decides a whole history, key by key.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
+use std::mem::discriminant;
+use std::time::Duration;
+
+use super::checker::{Budget, Checker, Finding, Op};
+use super::explain;
+use crate::diag::span::Span;
+use crate::util::timeouts::Deadline;
+
+/// The steps for each operation in the first search of a key. Each further search has [`GROWTH`] times as many.
+const FIRST_STEPS: usize = 256;
+const GROWTH: usize = 8;
+/// At least one in this many operations must succeed.
+const ONE_IN: usize = 20;
+
+/// The result of a check. Each text is the explanation for a report. See [`Model`](super::Model) for an example.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// A correct system could have given these replies.
+    Valid,
+    /// No correct system gives these replies.
+    Invalid(String),
+    /// The search reached a limit, or a set lacks its last read.
+    Undecided(String),
+    /// No reply is wrong, but less than 5% of all operations succeeded, or of a kind that was tried 20 times.
+    Vacuous(String),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) time: Duration,
+    pub(super) bytes: usize,
+}
+
+/// Returns the verdict and its counterexample. `offset` is added to the times that they show.
+pub(super) fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration) -> (Verdict, Vec<Span>) {
+    let deadline = Deadline::after(limits.time);
+    // Keys take turns, so that a hard key does not hide the wrong reply of another one.
+    let keys = grouped(all, |operation| &operation.key).into_iter();
+    let mut turns: VecDeque<_> = keys.map(|operations| (operations.len() * FIRST_STEPS, operations)).collect();
+    let mut undecided = None;
+    while let Some((steps, operations)) = turns.pop_front() {
+        let (key, count) = (&operations[0].key, operations.len());
+        match C::check(&operations, Budget { steps, bytes: limits.bytes, deadline }) {
+            Finding::Valid => {}
+            Finding::OutOfSteps => turns.push_back((steps.saturating_mul(GROWTH), operations)),
+            Finding::Undecided(why) => {
+                undecided.get_or_insert(format!("key {key:?} is undecided, with {count} operations: {why}"));
+            }
+            Finding::Invalid { what, clues } => {
+                let rows = explain::counterexample::<C>(&operations, &clues, offset);
+                let text = format!("key {key:?} {what}\n{} of its {count} operations:", rows.len());
+                return (Verdict::Invalid(text + &explain::table(&rows)), rows);
+            }
+        }
+    }
+    let verdict = undecided.map(Verdict::Undecided).or_else(|| vacuous::<C>(all).map(Verdict::Vacuous));
+    (verdict.unwrap_or(Verdict::Valid), Vec::new())
+}
+
+/// Says why the history proves nothing, if that is so.
+fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
+    if all.is_empty() {
+        return Some("the history has no operations".to_owned());
+    }
+    let too_few = |operations: Vec<&Op<C>>, which: &str| {
+        let (ok, count) = (operations.iter().filter(|operation| operation.is_ok()).count(), operations.len());
+        // The last ones were cut off by the end of the workload.
+        let example = operations[count / 2..].iter().find(|operation| !operation.is_ok());
+        let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
+        Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
+    };
+    too_few(all.iter().collect(), "operations").or_else(|| {
+        let kinds = grouped(all, |operation| discriminant(&operation.input)).into_iter();
+        kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind"))
+    })
+}
+
+/// Groups and their items keep the order of `all`.
+fn grouped<'a, T, K: Eq + Hash>(all: &'a [T], key: impl Fn(&'a T) -> K) -> Vec<Vec<&'a T>> {
+    let (mut numbers, mut groups) = (HashMap::new(), Vec::new());
+    for item in all {
+        let number = *numbers.entry(key(item)).or_insert_with(|| {
+            groups.push(Vec::new());
+            groups.len() - 1
+        });
+        groups[number].push(item);
+    }
+    groups
+}

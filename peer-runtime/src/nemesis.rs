@@ -1,0 +1,17 @@
+//! Injects a seeded schedule of faults beside a workload. See [`Nemesis`].
+
+mod builder;
+mod fault;
+pub(crate) mod file;
+mod inject;
+mod player;
+mod schedule;
+mod settings;
+pub(crate) mod shrink;
+mod trial;
+
+pub use builder::Nemesis;
+pub use fault::Fault;
+pub(crate) use schedule::Schedule;
+pub(crate) use settings::{SCHEDULE_FILE, shrink_limit};
+pub(crate) use trial::{Played, Trial};

@@ -1,0 +1,213 @@
+//! The nemesis that a test configures and runs.
+
+use std::borrow::Borrow;
+use std::fmt;
+use std::ops::Range;
+use std::panic::Location;
+use std::pin::pin;
+use std::time::Duration;
+
+use rand::Rng;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use tokio::sync::watch;
+
+use super::fault::{Fault, Menu};
+use super::inject::Cluster;
+use super::player::{Finder, Player, error};
+use super::trial::{Played, Trial};
+use super::{file, settings};
+use crate::api::eventually::Look;
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::failure::{Failure, Result};
+use crate::origin::Peer;
+use crate::scope;
+use crate::scope::network::Net;
+
+const LASTING: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
+const GAPS: Range<Duration> = Duration::from_millis(500)..Duration::from_millis(1500);
+const RECOVERY: Duration = Duration::from_secs(30);
+
+/// Injects one fault after another beside a workload, and heals each before the next. A test runs one nemesis.
+///
+/// | variable | effect |
+/// |---|---|
+/// | `PEER_SEED=7` | draws the same schedule again; this does not repeat the run, which also depends on timing |
+/// | `PEER_NEMESIS=schedule.txt` | replays the schedule from a bundle |
+/// | `PEER_SHRINK=10m` | after a failure, searches this long for a shorter schedule that also fails |
+///
+/// ```no_run
+/// use peer::nemesis::{Fault, Nemesis};
+/// use peer::prelude::*;
+/// # async fn find_leader(nodes: &Nodes) -> Option<&Peer> { nodes.first() }
+/// # async fn workload(nodes: &Nodes) -> peer::Result { Ok(()) }
+///
+/// #[peer_test(nodes = 5, network, disks, timetrap = "2m")]
+/// async fn survives(nodes: Nodes) -> peer::Result {
+///     Nemesis::new(&nodes)
+///         .role("leader", || find_leader(&nodes))
+///         .faults([Fault::isolate().of("leader"), Fault::partition(), Fault::pause(), Fault::power_off()])
+///         .lasting(Duration::from_secs(2)..Duration::from_secs(4))
+///         .run(Duration::from_secs(30), workload(&nodes))
+///         .await
+/// }
+/// # fn main() {}
+/// ```
+#[must_use = "a nemesis does nothing until `run` is awaited"]
+pub struct Nemesis<'a> {
+    nodes: Vec<Peer>,
+    roles: Vec<(String, Finder<'a>)>,
+    faults: Option<Vec<Fault>>,
+    lasting: Range<Duration>,
+    gaps: Range<Duration>,
+    recovery: Duration,
+    seed: Option<u64>,
+    schedule: Option<String>,
+}
+
+impl<'a> Nemesis<'a> {
+    /// Creates a nemesis for these nodes. A schedule names a node by its rank, which is its index here.
+    pub fn new(nodes: &[Peer]) -> Self {
+        let (nodes, roles) = (nodes.to_vec(), Vec::new());
+        Self {
+            nodes,
+            roles,
+            faults: None,
+            lasting: LASTING,
+            gaps: GAPS,
+            recovery: RECOVERY,
+            seed: None,
+            schedule: None,
+        }
+    }
+
+    /// Defines a role for [`Fault::of`]. Before such a fault, `find` is repeated until it returns a node in `Some` or `Ok`.
+    pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
+    where
+        F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
+    {
+        let finder: Finder<'a> = Box::new(move || {
+            let found = find();
+            Box::pin(async { found.await.found().map(|node| node.borrow().clone()) })
+        });
+        self.roles.push((name.to_owned(), finder));
+        self
+    }
+
+    /// Adds faults. They take turns in a random order, so list a fault twice to get it twice as often.
+    ///
+    /// Without this call they are a kill and a pause; with `network` also a partition, and with `disks` also a power
+    /// loss of all nodes.
+    pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        self.faults.get_or_insert_default().extend(faults);
+        self
+    }
+
+    /// Sets how long a fault lasts. The default is 1 s to 3 s. To depose a leader, it must exceed the election time-out.
+    pub fn lasting(self, lasting: Range<Duration>) -> Self {
+        Self { lasting, ..self }
+    }
+
+    /// Sets the time between two faults. The default is 0.5 s to 1.5 s.
+    ///
+    /// While [`History::clients`](crate::history::History::clients) runs, a gap also lasts until 20 operations have
+    /// succeeded.
+    pub fn gaps(self, gaps: Range<Duration>) -> Self {
+        Self { gaps, ..self }
+    }
+
+    /// Sets how long the nemesis waits for those operations, and for a role. The default is 30 s.
+    pub fn recovery(self, recovery: Duration) -> Self {
+        Self { recovery, ..self }
+    }
+
+    /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it.
+    pub fn seed(self, seed: u64) -> Self {
+        Self { seed: Some(seed), ..self }
+    }
+
+    /// Plays this text of a schedule file, such as `include_str!("shrunk.txt")`. `PEER_NEMESIS` overrides it.
+    ///
+    /// The schedule replaces the faults, their times, the seed and the duration of the run.
+    pub fn schedule(self, text: impl Into<String>) -> Self {
+        Self { schedule: Some(text.into()), ..self }
+    }
+
+    /// Runs `workload` beside the faults, and drops it after the last gap. Then all faults are healed and all nodes run.
+    ///
+    /// The faults and gaps add up to `duration`, and at least one fault runs. Restarts and recovery come on top, so
+    /// leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns.
+    ///
+    /// # Errors
+    /// - the error of the workload, or the workload ended before the first fault
+    /// - a node went down by itself, or did not restart
+    /// - no operation succeeded, or no node had a role, during the time for [`recovery`](Self::recovery)
+    /// - a fault that this test cannot inject, a damaged schedule, or an invalid variable; then nothing runs
+    #[track_caller]
+    pub fn run(self, duration: Duration, workload: impl Future<Output = Result>) -> impl Future<Output = Result> {
+        let caller = Location::caller();
+        let failure = move |error: Error| Failure::from(error).located(caller);
+        async move {
+            let (player, played) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
+            let mut playing = pin!(player.play(&player.trial.played.get_or_init(|| played).schedule));
+            tokio::select! {
+                // The clients start before the player asks for their progress.
+                biased;
+                worked = workload => {
+                    player.stop.send_replace(true);
+                    let played = playing.await;
+                    worked.and_then(|()| played.map_err(failure))
+                }
+                played = &mut playing => played.map_err(failure),
+            }
+        }
+    }
+
+    fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Played), String> {
+        settings::shrink_limit()?;
+        let scope = scope::scope().ok_or("this thread does not belong to a `#[peer_test]`")?;
+        let trial = Trial::of(&scope).unwrap_or_default();
+        if trial.played.get().is_some() {
+            return Err("a test runs one nemesis, so that one schedule replays it; for more runs, use `repeat`".into());
+        }
+        if self.nodes.is_empty() {
+            return Err("it has no nodes".into());
+        }
+        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current() };
+        let roles = std::mem::take(&mut self.roles);
+        let player = Player { cluster, roles, recovery: self.recovery, trial, stop: watch::channel(false).0 };
+        self.choose(&player, duration).map(|played| (player, played))
+    }
+
+    fn choose(self, player: &Player<'_>, duration: Duration) -> Result<Played, String> {
+        let check = |step: &_| player.check(step);
+        let schedule = if let Some(candidate) = &player.trial.candidate {
+            candidate.clone()
+        } else if let Some((path, text)) = settings::replayed()? {
+            file::parse(&text, check).map_err(|why| format!("the schedule `{}`, {why}", path.display()))?
+        } else if let Some(text) = &self.schedule {
+            file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
+        } else {
+            // The network draws its losses from the same seed.
+            let seed = settings::seed()?.or(self.seed).or_else(|| player.cluster.net.as_ref().map(Net::seed));
+            let seed = seed.unwrap_or_else(|| UnwrapErr(SysRng).next_u32().into());
+            let faults = self.faults.unwrap_or_else(|| default_faults(&player.cluster));
+            let menu = Menu { faults, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() };
+            return Ok(Played { schedule: menu.draw(seed, duration, check)?, seed: Some(seed) });
+        };
+        Ok(Played { schedule, seed: None })
+    }
+}
+
+fn default_faults(cluster: &Cluster) -> Vec<Fault> {
+    let mut faults = vec![Fault::kill(), Fault::pause()];
+    faults.extend((cluster.net.is_some() && cluster.nodes.len() > 1).then(Fault::partition));
+    faults.extend(cluster.has_disks().then(|| Fault::power_off().of_all()));
+    faults
+}
+
+impl fmt::Debug for Nemesis<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Nemesis").field("nodes", &self.nodes).field("faults", &self.faults).finish_non_exhaustive()
+    }
+}

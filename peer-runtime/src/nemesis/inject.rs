@@ -1,0 +1,120 @@
+//! Begins and ends one fault.
+
+use super::schedule::{Action, Step, Target};
+use crate::diag::error::Error;
+use crate::diag::fault_band::FaultBand;
+use crate::origin::Peer;
+use crate::scope::Scope;
+use crate::scope::network::{Net, NetFault};
+use crate::util::io_thread::{self, Pending};
+
+/// What the faults act on.
+pub(super) struct Cluster {
+    pub(super) nodes: Vec<Peer>,
+    pub(super) scope: Scope,
+    pub(super) net: Option<Net>,
+}
+
+impl Cluster {
+    /// Says why a step cannot run here.
+    pub(super) fn check(&self, Step { action, target, .. }: &Step) -> Result<(), String> {
+        let size = self.nodes.len();
+        let hit = match target {
+            Target::Ranks(ranks) if ranks.iter().any(|rank| *rank >= size) => {
+                return Err(format!("the nodes have the ranks 0 to {}", size - 1));
+            }
+            Target::Ranks(ranks) => ranks.len(),
+            Target::All => size,
+            Target::Role(_) => 1,
+        };
+        Err(match action {
+            Action::PowerOff | Action::DelaySyncs(_) if !self.has_disks() => "add `disks` to `#[peer_test]`",
+            Action::Kill | Action::Pause | Action::PowerOff | Action::DelaySyncs(_) => return Ok(()),
+            _ if self.net.is_none() => "add `network` to `#[peer_test]`",
+            _ if size == 1 => "a network fault needs two nodes",
+            Action::Isolate | Action::Partition | Action::Mute if hit == size => "it leaves no node on the other side",
+            Action::Loss(share) if !(0.0..=1.0).contains(share) => "the share must be between 0 and 1",
+            _ => return Ok(()),
+        }
+        .to_owned())
+    }
+
+    pub(super) fn has_disks(&self) -> bool {
+        self.nodes.iter().all(|node| node.options().disk)
+    }
+
+    /// Injects the fault into `hit`, waits for `lasting`, and heals it.
+    pub(super) async fn inject(&self, step: &Step, hit: &[Peer], lasting: impl Future) -> Result<(), Error> {
+        let Some(fault) = self.of_network(step.action, hit).await? else {
+            return self.of_nodes(step, hit, lasting).await;
+        };
+        lasting.await;
+        fault.heal().await
+    }
+
+    /// Begins a network fault, which has its own band. Returns nothing for other faults.
+    async fn of_network(&self, action: Action, hit: &[Peer]) -> Result<Option<NetFault>, Error> {
+        let Some(net) = &self.net else { return Ok(None) };
+        let others: Vec<Peer> = self.nodes.iter().filter(|node| !hit.iter().any(|it| it.is(node))).cloned().collect();
+        Ok(Some(match action {
+            Action::Isolate => net.isolate(hit).await?,
+            Action::Partition => net.partition([hit, &others]).await?,
+            Action::Mute => net.cut(hit, &others).one_way().await?,
+            Action::Delay(delay) => net.link(hit, &self.nodes).delay(delay).await?,
+            Action::Loss(share) => net.link(hit, &self.nodes).loss(share).await?,
+            Action::Kill | Action::Pause | Action::PowerOff | Action::DelaySyncs(_) => return Ok(None),
+        }))
+    }
+
+    async fn of_nodes(
+        &self,
+        Step { action, target, .. }: &Step,
+        hit: &[Peer],
+        lasting: impl Future,
+    ) -> Result<(), Error> {
+        let names = hit.iter().map(|node| node.name().to_owned()).collect();
+        let target = if matches!(target, Target::Ranks(_)) { format!("rank {target}") } else { target.to_string() };
+        let band = FaultBand::begin(format!("{action} {target}"), names);
+        // The faults of a disk have their own bands.
+        if matches!(action, Action::Kill | Action::Pause) {
+            self.scope.add_band(&band);
+        }
+        let begun = at_once(hit, |node| begin(*action, node)).await;
+        if begun.is_ok() {
+            lasting.await;
+        }
+        let ended = at_once(hit, |node| end(*action, node)).await;
+        band.end();
+        begun.and(ended)
+    }
+}
+
+async fn begin(action: Action, node: Peer) -> Result<(), Error> {
+    match action {
+        Action::Pause => node.pause().await,
+        Action::PowerOff => node.power_off().await.map(drop),
+        Action::DelaySyncs(delay) => node.disk().delay_syncs(delay).await,
+        _ => node.kill().await,
+    }
+}
+
+async fn end(action: Action, node: Peer) -> Result<(), Error> {
+    match action {
+        Action::Pause => node.resume().await,
+        Action::DelaySyncs(_) => node.disk().heal().await,
+        _ => node.restart().await,
+    }
+}
+
+/// Acts on all nodes concurrently: a node may not become ready without the others. Returns the first error.
+async fn at_once<F>(nodes: &[Peer], act: impl Fn(Peer) -> F) -> Result<(), Error>
+where
+    F: Future<Output = Result<(), Error>> + Send + 'static,
+{
+    let mut pending: Pending<_> = nodes.iter().map(|node| Box::pin(act(node.clone())) as _).collect();
+    let mut result = Ok(());
+    while let Some(next) = io_thread::next(&mut pending).await {
+        result = result.and(next);
+    }
+    result
+}

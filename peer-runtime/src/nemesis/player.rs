@@ -1,0 +1,134 @@
+//! Plays a schedule: waits until the cluster works, aims the next fault, and injects it.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::inject::Cluster;
+use super::schedule::{Schedule, Step, Target, is_role};
+use super::trial::Trial;
+use crate::api::eventually::eventually;
+use crate::diag::error::{Error, ErrorKind};
+use crate::origin::Peer;
+use crate::util::{io_thread, timeouts};
+
+/// How many operations of each history must succeed between two faults.
+const PROGRESS: usize = 20;
+
+/// Makes one attempt to find the node with a role.
+pub(super) type Finder<'a> = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
+
+pub(super) struct Player<'a> {
+    pub(super) cluster: Cluster,
+    pub(super) roles: Vec<(String, Finder<'a>)>,
+    pub(super) recovery: Duration,
+    pub(super) trial: Arc<Trial>,
+    /// Set when the workload has ended.
+    pub(super) stop: watch::Sender<bool>,
+}
+
+pub(super) fn error(kind: ErrorKind, what: impl Into<String>) -> Error {
+    Error::new(kind, "the nemesis", what)
+}
+
+impl<'a> Player<'a> {
+    /// Says why a step cannot run in this test.
+    pub(super) fn check(&self, step: &Step) -> Result<(), String> {
+        if let Target::Role(name) = &step.target {
+            self.finder(name).map(drop)?;
+        }
+        self.cluster.check(step)
+    }
+
+    fn finder(&self, role: &str) -> Result<&Finder<'a>, String> {
+        if !is_role(role) {
+            return Err(format!(
+                "`{role}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
+            ));
+        }
+        let found = self.roles.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(role));
+        found.map(|(_, finder)| finder).ok_or_else(|| format!("there is no role `{role}`; add `.role(\"{role}\", ..)`"))
+    }
+
+    pub(super) async fn play(&self, schedule: &Schedule) -> Result<(), Error> {
+        let mut last = None;
+        for step in &schedule.steps {
+            let aimed = self.healthy(async {
+                self.wait(step.wait, last).await?;
+                self.aim(&step.target, last).await
+            });
+            let Some(hit) = aimed.await? else {
+                let early = || error(ErrorKind::Returned, "the workload ended before the first fault");
+                return last.map(drop).ok_or_else(|| early().hint("repeat its operations until the nemesis drops it"));
+            };
+            self.trial.injected.lock().push(self.cluster.scope.since().elapsed());
+            self.cluster.inject(step, &hit, self.unless_stopped(io_thread::sleep(step.lasting))).await?;
+            last = Some(step);
+        }
+        self.healthy(self.wait(schedule.rest, last)).await.map(drop)
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut stop = self.stop.subscribe();
+        tokio::select! {
+            biased;
+            () = io_thread::is_set(&mut stop) => None,
+            done = work => Some(done),
+        }
+    }
+
+    /// Runs `work` between two faults, when every node must be up. A client that calls a crashed node only records an
+    /// error, and the next restart would hide the crash.
+    async fn healthy<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<Option<T>, Error> {
+        let down = |node: &Peer| {
+            let (shared, name) = (node.shared(), node.name().to_owned());
+            Box::pin(async move {
+                let reason = shared.wait_gone().await;
+                error(ErrorKind::Returned, format!("`{name}` went down by itself: {reason}"))
+            }) as _
+        };
+        let mut crashes: io_thread::Pending<Error> = self.cluster.nodes.iter().map(down).collect();
+        tokio::select! {
+            biased;
+            Some(crash) = io_thread::next(&mut crashes) => Err(crash),
+            done = self.unless_stopped(work) => done.transpose(),
+        }
+    }
+
+    /// Waits for `time`, and until clients make progress. So every fault hits a working cluster, also on a slow machine.
+    async fn wait(&self, time: Duration, last: Option<&Step>) -> Result<(), Error> {
+        let histories = self.trial.histories.lock().clone();
+        let before: Vec<_> = histories.iter().filter_map(|history| Some((history, history.progress()?))).collect();
+        io_thread::sleep(time).await;
+        for (history, before) in before {
+            let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
+            // A workload may also be slow by design.
+            if eventually(self.recovery, async || has_gained(PROGRESS)).await.is_err() && !has_gained(1) {
+                return Err(self.not_recovered("no operation succeeded", last, history.last_error()));
+            }
+        }
+        Ok(())
+    }
+
+    async fn aim(&self, target: &Target, last: Option<&Step>) -> Result<Vec<Peer>, Error> {
+        let role = match target {
+            Target::All => return Ok(self.cluster.nodes.clone()),
+            Target::Ranks(ranks) => return Ok(ranks.iter().map(|rank| self.cluster.nodes[*rank].clone()).collect()),
+            Target::Role(role) => role,
+        };
+        let finder = self.finder(role).map_err(|why| error(ErrorKind::BadOption, why))?;
+        let problem = std::cell::Cell::new(None);
+        let find = async || finder().await.inspect_err(|why| problem.set(Some(why.clone())));
+        let found = eventually(self.recovery, find).await.map(|node| vec![node]);
+        found.map_err(|_| self.not_recovered(&format!("no node had the role `{role}`"), last, problem.take()))
+    }
+
+    fn not_recovered(&self, what: &str, last: Option<&Step>, problem: Option<String>) -> Error {
+        let when = last.map_or_else(|| "before the first fault".to_owned(), |step| format!("after `{step}` had ended"));
+        let problem = problem.map(|problem| format!("\nthe last attempt: {problem}")).unwrap_or_default();
+        error(ErrorKind::Timeout, format!("{what} within {}, {when}{problem}", timeouts::display(self.recovery)))
+            .hint("if the cluster needs more time, raise `Nemesis::recovery`")
+    }
+}

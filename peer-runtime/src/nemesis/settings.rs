@@ -1,0 +1,52 @@
+//! The environment variables of the nemesis.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::util::setting;
+
+/// The name of the schedule in a bundle.
+pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";
+const FILE_BYTES: u64 = 16 << 20;
+/// The time for shrinking if `PEER_SHRINK` is only switched on.
+const SHRINK: Duration = Duration::from_secs(10 * 60);
+
+pub(super) fn seed() -> Result<Option<u64>, String> {
+    setting::variable("PEER_SEED", |text| setting::number(text, 0..=u64::MAX))
+}
+
+/// How long a failed schedule may be shrunk.
+pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
+    let parse = |text: &str| match setting::switch(text) {
+        Ok(is_on) => Ok(is_on.then_some(SHRINK)),
+        Err(_) => setting::duration(text).map(Some),
+    };
+    setting::variable("PEER_SHRINK", parse).map(Option::flatten)
+}
+
+/// The path and the text of the schedule that `PEER_NEMESIS` names.
+pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
+    let Some(typed) = setting::text("PEER_NEMESIS") else { return Ok(None) };
+    // Cargo runs a test in the directory of its package. `PWD` is where the user typed the path.
+    let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
+    let mut path = of_shell.filter(|path| path.exists()).unwrap_or_else(|| typed.into());
+    if path.is_dir() {
+        path.push(SCHEDULE_FILE);
+    }
+    let text =
+        read(&path).map_err(|error| format!("cannot read `{}`, which PEER_NEMESIS names: {error}", path.display()))?;
+    Ok(Some((path, text)))
+}
+
+fn read(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if File::open(path)?.take(FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES {
+        return Err(io::Error::other(format!("a schedule has at most {} MiB", FILE_BYTES >> 20)));
+    }
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
+        return Err(io::Error::other("it is UTF-16; save it as UTF-8"));
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
