@@ -17,7 +17,9 @@ const common = words => words.length < 2 ? 0 :
 const [before, after] = [common(words), common(words.map(name => [...name].reverse()))];
 const short = name => {
   const part = name.split("-").slice(before, after ? -after : undefined).join("-");
-  return /^\d+$/.test(part) ? `node ${part}` : part || name || "test";
+  // Faults name the hosts of a network.
+  const host = data.attachments.includes("network.txt") && data.nodes.find(node => local(node.name) === name)?.name.split("@")[1];
+  return (/^\d+$/.test(part) ? `node ${part}` : part || name || "test") + (host ? `@${host}` : "");
 };
 const color = name => name ? `var(--node${names.indexOf(name) % 4})` : "var(--text)";
 
@@ -107,7 +109,7 @@ function showNode(node) {
 }
 
 function showFiles() {
-  for (const file of [...data.reports, "summary.json", "timeline.jsonl"]) link(find("#files p"), file, file);
+  for (const file of [...data.reports, ...data.attachments, "summary.json", "timeline.jsonl"]) link(find("#files p"), file, file);
   const size = bytes => bytes < 2 ** 10 ? `${bytes} B` : bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
   for (const { source, bytes, path, note } of data.files) {
     const row = add(find("#files table"), "tr"), cell = add(add(row, "td"), "code");

@@ -36,6 +36,7 @@ function drawLane(name, row) {
   // Many events may share a pixel.
   const bars = new Set(), ticks = new Set(), marks = new Map();
   for (const event of events.filter(event => event.node === name && isInRange(event))) {
+    if (event.kind === "band" || event.kind === "healed") continue;
     const x = xOf(event.at);
     if (event.kind in MARKS) marks.set(event.kind + x, event);
     else if (event.took) bars.add(`M${x} ${y}h${Math.max(1, xOf(endOf(event)) - x)}`);
@@ -49,11 +50,45 @@ function drawLane(name, row) {
     button({ x: xOf(event.at), y: y + 5, class: `mark ${event.kind}` }, MARKS[event.kind], title, () => showLines(event));
   }
 }
+
+/** The most rows of bars. Further bands share the last row. */
+const BAND_ROWS = 8;
+
+/**
+ * Draws each lasting fault as a bar in the first free row below the lanes, and shades the lanes of its nodes.
+ * @returns {number} how many rows they take
+ */
+function drawBands() {
+  /** @type {number[]} */
+  const rowEnds = [];
+  /** @param {number} opacity */
+  const paint = opacity => ({ class: "fault", fill: "currentColor", opacity });
+  for (const band of events.filter(event => event.kind === "band" && isInRange(event))) {
+    const x = xOf(band.at);
+    const length = Math.max(2, xOf(endOf(band)) - x);
+    const free = rowEnds.findIndex(end => end <= x);
+    const row = free < 0 ? Math.min(rowEnds.length, BAND_ROWS - 1) : free;
+    rowEnds[row] = x + length;
+    for (const [lane, name] of lanes.entries()) {
+      const isAffected = band.nodes?.length ? band.nodes.includes(name) : name !== "";
+      if (isAffected) draw("rect", { x, y: lane * ROW, width: length, height: ROW, ...paint(0.1) });
+    }
+    const y = (lanes.length + row) * ROW;
+    const title = `${seconds(band.at)} to ${seconds(endOf(band))}: ${band.text}`;
+    draw("title", {}, title, draw("rect", { x, y: y + 3, width: length, height: ROW - 6, rx: 3, ...paint(0.25) }));
+    const room = Math.floor((length - 8) / 7.6);
+    const label = band.text.length > room ? `${band.text.slice(0, room - 1)}…` : band.text;
+    if (room > 3) button({ x: x + 4, y: y + 16 }, label, title, () => showLines(band));
+  }
+  if (rowEnds.length) draw("text", { y: lanes.length * ROW + 16, class: "fault" }, "faults");
+  return rowEnds.length;
+}
+
 function drawLanes() {
-  const height = lanes.length * ROW;
   svg.replaceChildren();
-  svg.setAttribute("height", height + ROW);
   width = Math.max(1, svg.clientWidth - left - MARGIN);
+  const height = (lanes.length + drawBands()) * ROW;
+  svg.setAttribute("height", String(height + ROW));
   const steps = width < 500 ? 1 : 4;
   for (let step = 0; step <= steps; step++) {
     const time = range[0] + (range[1] - range[0]) * step / steps;
@@ -78,7 +113,7 @@ function showLines(chosen = failure) {
   const first = Math.max(0, Math.min(matching.indexOf(chosen) - MOST / 2, matching.length - MOST)), lines = find("#lines");
   lines.replaceChildren();
   for (const event of matching.slice(first, first + MOST)) {
-    const row = add(lines, "div", "", event.kind + (event === chosen ? " chosen" : ""));
+    const row = add(lines, "div", "", event.kind.replace(/band|healed/, "fault") + (event === chosen ? " chosen" : ""));
     const took = !event.took ? "" : `, ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
     add(row, "span", short(event.node)).style.color = color(event.node);
