@@ -178,8 +178,8 @@ mod behind_a_crash {
     #[end_per_group]
     async fn end_per_group(given: &([Peer; 2], Spawns)) -> peer::Result {
         given.0.iter().for_each(|peer| peer.cast(crash, ()));
-        // busy: both nodes crash during this time, which does not end the cleanup
-        std::thread::sleep(Duration::from_millis(300));
+        // Blocks until both nodes are down: their crashes do not end the cleanup.
+        given.0.iter().for_each(block_until_down);
         panic!("from the end itself");
     }
 
@@ -190,4 +190,11 @@ mod behind_a_crash {
 #[peer_test]
 async fn goes_on() {
     trace("goes_on");
+}
+
+/// Unlike `state` and `gone`, this does not count as noticing the crash.
+fn block_until_down(peer: &Peer) {
+    while !format!("{peer:?}").contains("Down") {
+        std::thread::yield_now();
+    }
 }
