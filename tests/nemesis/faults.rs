@@ -1,0 +1,91 @@
+//! What the nemesis does to nodes, and when it fails a test.
+
+use std::cell::RefCell;
+use std::future::{pending, ready};
+
+use peer::history::{History, Registers};
+use peer::nemesis::{Fault, Nemesis};
+use peer::prelude::*;
+use support::{DEADLINE, SHORT, kill_yourself, says, sum};
+
+fn playing<'a>(nodes: &Nodes, lines: &str) -> Nemesis<'a> {
+    Nemesis::new(nodes).schedule(format!("peer schedule 1\n{lines}\nend"))
+}
+
+#[peer_test(nodes = 3)]
+async fn a_role_is_looked_up_for_each_fault(nodes: Nodes) -> peer::Result {
+    let before: Vec<_> = nodes.iter().map(Peer::os_pid).collect();
+    let answers = RefCell::new(vec![Some(&nodes[0]), None, Some(&nodes[2]), None]);
+    playing(&nodes, "kill leader for 1ms\nkill leader for 1ms\npause all for 1ms")
+        .role("leader", || ready(answers.borrow_mut().pop().flatten()))
+        .run(Duration::ZERO, pending())
+        .await?;
+    let restarted: Vec<bool> = nodes.iter().zip(before).map(|(node, pid)| node.os_pid() != pid).collect();
+    assert_eq!(restarted, [true, false, true]);
+    assert_eq!(nodes.call_all(sum, (vec![1, 2],)).await?, [3; 3]);
+    says(Nemesis::new(&nodes).run(DEADLINE, pending()).await.unwrap_err(), &["a test runs one nemesis"]);
+    Ok(())
+}
+
+#[peer_test(nodes = 1)]
+async fn a_failing_workload_ends_the_fault(nodes: Nodes) -> peer::Result {
+    let workload = async {
+        eventually(DEADLINE, async || nodes[0].call(sum, (vec![],)).timeout(SHORT).await.is_err()).await?;
+        Err("the node is silent".into())
+    };
+    let failure = playing(&nodes, "pause 0 for 1h").run(Duration::ZERO, workload).await.unwrap_err();
+    assert_eq!(failure.to_string(), "the node is silent");
+    assert_eq!(nodes[0].call(sum, (vec![1, 2],)).await?, 3);
+    Ok(())
+}
+
+#[peer_test(nodes = 1)]
+async fn a_workload_without_any_fault_fails(nodes: Nodes) {
+    says(Nemesis::new(&nodes).run(DEADLINE, ready(Ok(()))).await.unwrap_err(), &["ended before the first fault"]);
+}
+
+#[peer_test(nodes = 2, crashes = "ignore")]
+async fn a_crash_fails_the_run_although_the_client_ignores_it(nodes: Nodes) {
+    let workload = async {
+        nodes[1].call(kill_yourself, ()).await.unwrap_err();
+        pending().await
+    };
+    let failure = playing(&nodes, "wait 1h\nkill all for 1ms").run(Duration::ZERO, workload).await.unwrap_err();
+    says(failure, &[nodes[1].name(), "went down by itself"]);
+}
+
+#[peer_test(nodes = 1)]
+async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
+    let (history, first) = (History::<Registers<u64>>::new(), nodes[0].os_pid());
+    let workload = history.clients(20, async |client| {
+        client.read("x", ready(if nodes[0].os_pid() == first { Ok(None) } else { Err("no quorum") })).await;
+    });
+    let nemesis = playing(&nodes, "kill 0 for 1ms").recovery(Duration::from_secs(2));
+    let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
+    says(failure, &["no operation succeeded within 2s, after `kill 0 for 1ms`", "no quorum"]);
+}
+
+#[peer_test(nodes = 1)]
+async fn a_role_without_a_node_fails(nodes: Nodes) {
+    let nemesis = playing(&nodes, "kill leader for 1s").role("leader", || ready(Err::<Peer, _>("split vote")));
+    let failure = nemesis.recovery(SHORT).run(Duration::ZERO, pending()).await.unwrap_err();
+    says(failure, &["no node had the role `leader`", "split vote"]);
+}
+
+#[peer_test(nodes = 2)]
+async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
+    let with = |fault| Nemesis::new(&nodes).faults([Fault::pause(), fault]);
+    for (nemesis, why) in [
+        (with(Fault::isolate()), "the fault `isolate`: add `network`"),
+        (with(Fault::power_off()), "add `disks`"),
+        (with(Fault::kill().of("leader")), "there is no role `leader`"),
+        (with(Fault::kill().of("old leader")), "cannot be a role"),
+        (with(Fault::kill().of_any(3)), "cannot hit 3 of 2 nodes"),
+        (with(Fault::kill().lasting(DEADLINE..SHORT)), "must ascend"),
+        (playing(&nodes, "kill 2 for 1s"), "line 2, `kill 2 for 1s`: the nodes have the ranks 0 to 1"),
+        (Nemesis::new(&[]), "no nodes"),
+    ] {
+        says(nemesis.run(SHORT, async { panic!("the workload started") }).await.unwrap_err(), &[why]);
+    }
+}
+

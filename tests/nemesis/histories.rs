@@ -1,0 +1,134 @@
+//! Verdicts, and their explanations.
+
+use std::future::{pending, ready};
+
+use peer::history::RegisterInput::{Read, Write};
+use peer::history::RegisterOutput::{Done, Empty, Value};
+use peer::history::{Checker, History, KeyValue, Model, Registers, Set, SetInput, Verdict};
+use peer::prelude::*;
+use support::says;
+
+pub(crate) async fn reply<T>(value: T) -> Result<T, String> {
+    Ok(value)
+}
+
+/// The explanation without times and padding.
+#[track_caller]
+pub(crate) fn explanation<C: Checker>(history: &History<C>) -> Vec<String> {
+    let Verdict::Invalid(why) = history.verdict() else { panic!("{:?}", history.verdict()) };
+    let lines = why.lines().map(|line| &line[line.find("client").unwrap_or(0)..]);
+    lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+}
+
+#[peer_test]
+async fn a_stale_read_is_explained_by_three_operations() {
+    let history = History::<Registers<u64>>::new();
+    for value in 0..100 {
+        history.client(2).write("x", value + 1000, ready(Err("reset"))).await;
+        history.client(0).write("x", value, reply(())).await;
+        history.client(1).write("y", 98, reply(())).await;
+    }
+    history.client(1).read("x", reply(Some(98))).await;
+    let expected = [
+        "key \"x\" is not linearizable",
+        "3 of its 201 operations:",
+        "client 0 write 98 the last write of that value",
+        "client 0 write 99 the last acknowledged change",
+        "client 1 read → 98 impossible",
+    ];
+    assert_eq!(explanation(&history), expected);
+    assert_eq!(history.check().await.unwrap_err().location().line(), line!());
+}
+
+#[peer_test]
+async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
+    let history = History::<Registers<u64>>::new().timeout(Duration::ZERO);
+    let client = history.client(0);
+    assert_eq!(client.write("x", 1, pending::<peer::Result>()).await, None);
+    drop(client.invoke("x", Write(2)));
+    client.invoke("x", Write(3)).fail("refused");
+    [Empty, Value(2), Value(1)].into_iter().for_each(|output| client.invoke("x", Read).ok(output));
+    assert_eq!(history.verdict(), Verdict::Valid);
+    client.invoke("x", Read).ok(Value(3));
+    assert_eq!(explanation(&history)[2], "client 0 write 3 (failed: refused) the last write of that value");
+}
+
+#[peer_test]
+async fn lost_and_repeated_appends_are_named() {
+    for (read, note) in [("bc", "missing from the reply"), ("abac", "is in the reply 2 times")] {
+        let history = History::<KeyValue>::new();
+        for value in ["a", "b", "c"] {
+            history.client(0).append("x", value, reply(())).await;
+        }
+        history.client(0).get("x", reply(read.to_owned())).await;
+        assert_eq!(explanation(&history)[2], format!("client 0 append \"a\" {note}"));
+    }
+}
+
+#[peer_test]
+async fn a_set_neither_loses_nor_invents_elements() -> peer::Result {
+    let history = History::<Set<u64>>::new();
+    let client = history.client(0);
+    client.read("s", reply(Vec::new())).await;
+    client.add("s", 1, reply(())).await;
+    client.add("s", 2, ready(Err("reset"))).await;
+    client.invoke("s", SetInput::Add(3)).fail("full");
+    says(history.check().await.unwrap_err(), &["undecided", "no read succeeded after the last add"]);
+    client.read("s", reply(vec![2])).await;
+    assert_eq!(explanation(&history)[0], "key \"s\" lost 1 of 1 acknowledged elements");
+    client.read("s", reply(vec![2, 1, 1])).await;
+    history.check().await?;
+    client.read("s", reply(vec![1, 3, 4])).await;
+    client.add("s", 4, reply(())).await;
+    says(explanation(&history).join("\n"), &["has elements that were not added", "contains [3, 4]"]);
+    Ok(())
+}
+
+/// `Some` pushes, and `None` pops.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+struct Stack(Vec<u8>);
+
+impl Model for Stack {
+    type Input = Option<u8>;
+    type Output = Option<u8>;
+
+    fn apply(&mut self, input: &Option<u8>) -> Option<u8> {
+        self.0.extend(input);
+        if input.is_none() { self.0.pop() } else { None }
+    }
+}
+
+/// Concurrent pushes, and a pop of another value.
+fn impossible_pop(history: &History<Stack>, key: &str, pushes: u8) {
+    let open: Vec<_> = (0..pushes).map(|value| history.client(value.into()).invoke(key, Some(value))).collect();
+    open.into_iter().for_each(|push| push.ok(None));
+    history.client(0).invoke(key, None).ok(Some(99));
+}
+
+#[peer_test]
+async fn a_search_past_a_limit_fails_as_undecided() {
+    let (small, short) = (History::new().memory_limit(1 << 20), History::new().time_limit(Duration::from_millis(50)));
+    for (history, limit) in [(small, "`memory_limit`"), (short, "`time_limit`")] {
+        impossible_pop(&history, "hard", 30);
+        says(history.check().await.unwrap_err(), &["key \"hard\" is undecided", limit]);
+    }
+}
+
+#[peer_test]
+async fn a_hard_key_does_not_hide_a_wrong_reply() {
+    let history = History::new().memory_limit(usize::MAX);
+    impossible_pop(&history, "hard", 30);
+    impossible_pop(&history, "easy", 2);
+    says(explanation(&history).join("\n"), &["key \"easy\"", "the model returns Some(0) or Some(1)"]);
+}
+
+#[peer_test]
+async fn a_history_with_hardly_any_success_fails() {
+    let history = History::<Registers<u64>>::new();
+    says(history.check().await.unwrap_err(), &["no operations"]);
+    history.client(0).invoke("x", Read).ok(Empty);
+    (0..29).for_each(|_| history.client(0).invoke("x", Read).unknown("404"));
+    says(history.check().await.unwrap_err(), &["1 of 30 operations succeeded", "read (unknown: 404)"]);
+    (0..100).for_each(|value| history.client(0).invoke("x", Write(value)).ok(Done));
+    says(history.check().await.unwrap_err(), &["1 of 30 operations of one kind succeeded"]);
+}
