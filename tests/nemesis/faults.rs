@@ -88,4 +88,3 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         says(nemesis.run(SHORT, async { panic!("the workload started") }).await.unwrap_err(), &[why]);
     }
 }
-

@@ -50,7 +50,7 @@ async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
     [Empty, Value(2), Value(1)].into_iter().for_each(|output| client.invoke("x", Read).ok(output));
     assert_eq!(history.verdict(), Verdict::Valid);
     client.invoke("x", Read).ok(Value(3));
-    assert_eq!(explanation(&history)[2], "client 0 write 3 (failed: refused) the last write of that value");
+    assert_eq!(explanation(&history)[4], "client 0 write 3 (failed: refused) the last write of that value");
 }
 
 #[peer_test]

@@ -5,5 +5,6 @@
 mod faults;
 mod histories;
 mod reports;
+mod saved;
 
 peer::main!();

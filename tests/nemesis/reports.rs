@@ -63,7 +63,11 @@ impl Failed {
 #[peer_test(weight = 2)]
 async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
     let first = fail(&[]);
-    first.ran.says(&["failed at tests/nemesis/reports.rs:", "missing from the reply", "--ignored --exact reports::forgetful"]);
+    first.ran.says(&[
+        "failed at tests/nemesis/reports.rs:",
+        "missing from the reply",
+        "--ignored --exact reports::forgetful",
+    ]);
     assert!(matches!(History::<KeyValue>::load(first.bundle.join("history.bin"))?.verdict(), Verdict::Invalid(_)));
     says(text(first.bundle.join("history.txt")), &["client 1  \"x\"  append \"<b>\""]);
     for variable in ["PEER_SEED", "PEER_NEMESIS"] {
@@ -96,11 +100,17 @@ async fn damaged_files_and_invalid_variables_are_refused() -> peer::Result {
 async fn the_page_draws_the_counterexample_under_the_fault() {
     let mut chromium = command(installed("chromium", "chromium"));
     let failed = fail(&[]);
-    chromium.args(["--headless", "--no-sandbox", "--disable-gpu", "--host-resolver-rules=MAP * ~NOTFOUND", "--dump-dom"]);
+    chromium.args([
+        "--headless",
+        "--no-sandbox",
+        "--disable-gpu",
+        "--host-resolver-rules=MAP * ~NOTFOUND",
+        "--dump-dom",
+    ]);
     chromium.arg(format!("--user-data-dir={}", failed.folder.path("profile").display()));
     let page = run(chromium.arg(failed.bundle.join("index.html"))).passed().stdout;
     let mut rest = &*page;
-    for part in ["id=\"counterexample\">", "<code>kill all", "<code>append \"&lt;b&gt;\"", "<tr class=\"is-wrong\">"] {
+    for part in ["id=\"counterexample\">", ">kill all</code>", ">append \"&lt;b&gt;\"", "<tr class=\"is-wrong\">"] {
         rest = rest.split_once(part).expect(part).1;
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
@@ -12,14 +13,16 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::{AnyError, Raft};
-use openraft_memstore::TypeConfig;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::REQUEST;
+use crate::store::TypeConfig;
+
+/// How long one request to another member may take.
+const REQUEST: Duration = Duration::from_secs(1);
 
 #[derive(Serialize, Deserialize)]
 enum Request {
@@ -132,13 +135,13 @@ async fn answer(mut stream: TcpStream, raft: Raft<TypeConfig>, copies: Copies) -
     }
 }
 
-async fn write_line(stream: &mut TcpStream, value: &impl Serialize) -> io::Result<()> {
+pub(crate) async fn write_line(stream: &mut TcpStream, value: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(value)?;
     line.push(b'\n');
     stream.write_all(&line).await
 }
 
-async fn read_line<T: DeserializeOwned>(stream: &mut TcpStream) -> io::Result<T> {
+pub(crate) async fn read_line<T: DeserializeOwned>(stream: &mut TcpStream) -> io::Result<T> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).await?;
     Ok(serde_json::from_str(&line)?)

@@ -47,7 +47,9 @@ impl Row {
     fn print(&self, name: &str) {
         let Self { histories, ours, theirs, they_gave_up } = self;
         let ratio = theirs.div_duration_f64(*ours);
-        println!("{name}: {histories} right in {ours:.1?}; porcupine-rs {theirs:.1?} ({ratio:.1}x), gave up on {they_gave_up}");
+        println!(
+            "{name}: {histories} right in {ours:.1?}; porcupine-rs {theirs:.1?} ({ratio:.1}x), gave up on {they_gave_up}"
+        );
     }
 }
 
@@ -79,8 +81,10 @@ fn alone<C: Checker, M: Simulated<Input = C::Input, Output = C::Output>>(name: &
 }
 
 fn files(directory: &Path) -> Result {
-    let read = |file| fs::read_to_string(directory.join(file)).map_err(|error| format!("{file} in {directory:?}: {error}"));
-    let verdicts = fs::read_to_string(directory.join("verdicts.tsv")).map_err(|error| format!("verdicts.tsv in {directory:?}: {error}"))?;
+    let read =
+        |file| fs::read_to_string(directory.join(file)).map_err(|error| format!("{file} in {directory:?}: {error}"));
+    let verdicts = fs::read_to_string(directory.join("verdicts.tsv"))
+        .map_err(|error| format!("verdicts.tsv in {directory:?}: {error}"))?;
     let mut rows = BTreeMap::<_, Row>::new();
     for line in verdicts.lines().skip(1) {
         let [file, model, verdict] = line.split('\t').collect::<Vec<_>>()[..] else {
@@ -113,7 +117,9 @@ fn jepsen(line: &str) -> Option<Event<Register>> {
         [":invoke", ":read", _] => invoke(RegisterInput::Read),
         [":invoke", ":write", value] => invoke(RegisterInput::Write(value.parse().ok()?)),
         [":invoke", ":cas", old, new] => invoke(RegisterInput::CompareAndSet(old.parse().ok(), new.parse().ok()?)),
-        [":ok", ":read", value] => Event::Ok(client, value.parse().map_or(RegisterOutput::Empty, RegisterOutput::Value)),
+        [":ok", ":read", value] => {
+            Event::Ok(client, value.parse().map_or(RegisterOutput::Empty, RegisterOutput::Value))
+        }
         [":ok", ..] => Event::Ok(client, RegisterOutput::Done),
         [":fail", ":cas", ..] => Event::Ok(client, RegisterOutput::Mismatch),
         [":fail", ..] => Event::Fail(client),

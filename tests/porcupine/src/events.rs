@@ -19,7 +19,9 @@ pub fn for_peer<C: Checker, M: Model<Input = C::Input, Output = C::Output>>(even
     let (history, mut open) = (History::<C>::new(), HashMap::new());
     for event in events {
         match event {
-            Event::Invoke(client, key, input) => drop(open.insert(client, history.client(*client).invoke(key, input.clone()))),
+            Event::Invoke(client, key, input) => {
+                drop(open.insert(client, history.client(*client).invoke(key, input.clone())))
+            }
             Event::Ok(client, output) => open.remove(client).expect("an invocation").ok(output.clone()),
             Event::Fail(client) => open.remove(client).expect("an invocation").fail("refused"),
         }

@@ -74,7 +74,9 @@ impl Simulation {
                     (phases[client], invoked) = (Phase::Sent(key, input), invoked + 1);
                 }
                 Phase::Sent(key, input) if gives_up => late = Some((key, input)),
-                Phase::Sent(key, input) if is_wrong => phases[client] = Phase::Executed(store[key].clone().apply(&input)),
+                Phase::Sent(key, input) if is_wrong => {
+                    phases[client] = Phase::Executed(store[key].clone().apply(&input))
+                }
                 Phase::Sent(key, input) => phases[client] = Phase::Executed(store[key].apply(&input)),
                 Phase::Executed(_) if gives_up => {}
                 Phase::Executed(_) if is_wrong => events.push(Event::Fail(client)),

@@ -45,7 +45,8 @@ fn key_value_stores_agree() {
 #[test]
 fn long_correct_histories_with_many_unknown_outcomes_are_valid() {
     for seed in 0..10 {
-        let correct = Simulation { seed, operations: 2000, clients: 10, keys: 5, values: u64::MAX, unknown: 0.1, wrong: 0.0 };
+        let correct =
+            Simulation { seed, operations: 2000, clients: 10, keys: 5, values: u64::MAX, unknown: 0.1, wrong: 0.0 };
         assert_eq!(for_peer::<Registers<u64>, Register>(&correct.run()).verdict(), Verdict::Valid, "seed {seed}");
         assert_eq!(for_peer::<KeyValue, Text>(&correct.run()).verdict(), Verdict::Valid, "seed {seed}");
     }
