@@ -92,3 +92,16 @@ async fn a_forwarded_port_serves_processes_outside(nodes: Nodes, net: Net) -> pe
     assert!(outsider.call(echo, (closed.to_string(), 1)).await?.is_err());
     Ok(())
 }
+
+#[peer_test(flavor = "multi_thread")]
+async fn a_thread_that_is_older_than_the_network_uses_udp() -> peer::Result {
+    let client = Net::create().await?.client();
+    let on_a_worker = tokio::spawn(async move {
+        let (inside, on_loopback) = (UdpSocket::bind(client.addr(7000))?, UdpSocket::bind("127.0.0.1:0")?);
+        assert_eq!(on_loopback.send_to(b"no", client.addr(7000)).unwrap_err().kind(), ErrorKind::NetworkUnreachable);
+        UdpSocket::bind("0.0.0.0:0")?.send_to(b"yes", client.addr(7000))?;
+        inside.recv(&mut [0; 9])
+    });
+    assert_eq!(on_a_worker.await??, 3);
+    Ok(())
+}

@@ -28,7 +28,7 @@ fn etcdctl(node: &Peer, args: &[&str]) -> Ran {
 }
 
 #[peer_test(nodes = 3, network, own_dirs, program = |_| program("etcd"), args = |node| arguments(node),
-    env = [("NO_PROXY", "*")], ready = Ready::Tcp(2379), wait_boot = WaitBoot::For(DEADLINE), timetrap = "3m")]
+    ready = Ready::Tcp(2379), wait_boot = WaitBoot::For(DEADLINE), timetrap = "3m")]
 async fn only_a_serializable_read_is_stale(nodes: Nodes, net: Net) -> peer::Result {
     let get = |consistency| etcdctl(&nodes[0], &["get", "colour", "--print-value-only", "--consistency", consistency]);
     until("a leader", async || etcdctl(&nodes[1], &["put", "colour", "old"]).code == Some(0)).await;

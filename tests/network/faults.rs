@@ -1,7 +1,7 @@
 //! What each fault does to TCP and UDP.
 
 use std::io::Write;
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::time::Instant;
 
 use peer::Net;
@@ -76,6 +76,7 @@ async fn a_delay_holds_frames_until_their_time_or_a_cut(nodes: Nodes, net: Net) 
     nodes[0].call(send, (nodes[1].ip(), vec![1])).await?;
     assert_eq!(nodes[1].call(next_number, ()).timeout(DEADLINE).await?, 1);
     assert!(begun.elapsed() >= SHORT);
+    net.heal().await?;
 
     let delay = net.link(&nodes, &nodes).delay(Duration::from_secs(3600)).await?;
     nodes[0].call(send, (nodes[1].ip(), vec![2])).await?;
@@ -116,5 +117,26 @@ async fn a_reset_reaches_both_ends_of_an_idle_connection(nodes: Nodes, net: Net)
     nodes[1].wait_for_line("ConnectionReset").await?;
     round_trip(&bystander, 1)?;
     nodes[0].call(echo, (nodes[1].addr(ECHO).to_string(), 1)).await??;
+    Ok(())
+}
+
+#[peer_test(nodes = 2, network, each = serving)]
+async fn healing_one_delay_keeps_another(nodes: Nodes, net: Net) -> peer::Result {
+    net.link(&nodes, &nodes).delay(Duration::from_secs(3600)).await?;
+    let jitter = net.link(&nodes, &nodes).jitter(SHORT).await?;
+    nodes[0].call(send, (nodes[1].ip(), vec![1])).await?;
+    jitter.heal().await?;
+    UdpSocket::bind(net.client().addr(0))?.send_to(&[2], nodes[1].addr(INBOX))?;
+    assert_eq!(received(&net, &nodes[1]).await?, [2, 1]);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, network, each = serving)]
+async fn a_port_applies_to_all_fragments(nodes: Nodes, net: Net) -> peer::Result {
+    net.link(net.client(), &nodes).port(INBOX).rate(100_000).await?;
+    let begun = Instant::now();
+    UdpSocket::bind(net.client().addr(0))?.send_to(&[1; 30_000], nodes[0].addr(INBOX))?;
+    assert_eq!(nodes[0].call(next_number, ()).timeout(DEADLINE).await?, 1);
+    assert!(begun.elapsed() >= Duration::from_millis(300));
     Ok(())
 }

@@ -64,3 +64,8 @@ async fn stacks_and_crash_dumps_have_their_lines() {
     let dump = dumps::below(&bundle).into_iter().find(|file| file.to_string_lossy().contains("crash_dump"));
     says(text(dump.unwrap()), &[&location("crashes here")]);
 }
+
+#[peer_test(timetrap = "10m")]
+async fn a_failure_during_the_stop_has_a_capture() {
+    assert!(fail("leaks_at_its_end", &Folder::new()).1.join("network.pcapng").exists());
+}

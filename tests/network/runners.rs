@@ -53,9 +53,12 @@ async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
     std::os::unix::fs::chown(&home, Some(1), Some(1))?;
     tests.args(["--reuid=1", "--regid=1", "--clear-groups", "./tests", "etcd::", "redis::", "postgres::", "clients::"]);
     tests.current_dir(&home).env_clear().envs(std::env::var("CI").map(|value| ("CI", value)));
+    // The members of etcd must not use it.
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0")?;
+    tests.env("HTTP_PROXY", format!("http://{}", proxy.local_addr()?));
     tests.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("PEER_JOBS", "16");
     run(tests.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, &home))))
         .passed()
-        .says(&["running 10 tests"]);
+        .says(&["running 11 tests"]);
     Ok(())
 }

@@ -368,7 +368,6 @@ impl Scope {
         }
         let down = self.0.peers.all().into_iter().filter(|peer| matches!(peer.shared().state(), PeerState::Down(_)));
         leave_hosts(down).await;
-        self.network().end();
         self.0.resources.ports.give_back();
         self.0.console.flush();
     }
@@ -376,6 +375,8 @@ impl Scope {
     /// Drops the peers. Each peer owns its scope, so neither would be dropped otherwise.
     pub(crate) fn forget_peers(&self) {
         self.0.peers.clear();
+        // Only now, since a crash during the stop needs the capture, too.
+        self.network().end();
     }
 }
 

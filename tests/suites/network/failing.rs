@@ -77,3 +77,10 @@ async fn runs_until_killed(net: Net) -> peer::Result {
     }
     std::future::pending().await
 }
+
+#[peer_test(network, leaks = "fail")]
+async fn leaks_at_its_end() -> peer::Result {
+    let script = "trap 'exit 0' TERM; setsid sh -c 'echo ready; exec sleep 600' & wait";
+    ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("ready") }).await?;
+    Ok(())
+}

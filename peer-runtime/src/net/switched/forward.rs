@@ -25,11 +25,13 @@ pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, A
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => drop(connections.spawn(relay(client, from, to))),
                     // This process lacks descriptors. Later clients are refused.
-                    Err(_) => return,
+                    Err(_) => break,
                 },
                 Some(_) = connections.join_next() => {}
             }
         }
+        drop(listener);
+        while connections.join_next().await.is_some() {}
     });
     Ok((address, task.abort_handle()))
 }

@@ -12,6 +12,7 @@ use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartO
 use crate::diag::error::{Error, ErrorKind};
 use crate::process::client::SpawnRequest;
 
+const PROXIES: [&str; 6] = ["http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
 const OUTSIDE: &str = "add the option `network: None` to start this peer outside the network";
 
 /// Refuses the options that a peer in a network cannot have.
@@ -44,6 +45,8 @@ pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) ->
     let name = options.name.clone();
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
     request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, "starting a peer", error.to_string()))?;
+    // No route leads to the machine's proxy. The option `env` comes later, and overrides this.
+    request.env.splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
     request.env.push((ip::VARIABLE.into(), EnvValue::Set(endpoint.to_string().into())));
     Ok(())
 }

@@ -60,7 +60,7 @@ impl Network {
     pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Self>, Error> {
         let failed = |kind, what: String| Error::new(kind, "creating a network", what);
         let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
-        os::network::redirect_connect(mark_of, client_socket)
+        os::network::redirect_process(mark_of, client_socket)
             .map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
         let seed = seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
         let node = launch::request(&StartOptions::new())?;
@@ -71,7 +71,9 @@ impl Network {
         // After an error, the switch ends when its socket closes.
         let network = Self::register(seed, Arc::clone(&process), stdin.into()).map_err(broken)?;
         let (network, set_up) = unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
-        Result::<(), String>::map_err(set_up.map_err(broken)?, |problem| failed(ErrorKind::NotAvailable, problem))?;
+        if let Some((is_refused, problem)) = set_up.map_err(broken)? {
+            return Err(failed(if is_refused { ErrorKind::NotAvailable } else { ErrorKind::Io }, problem));
+        }
         io_thread::spawn(watch(process, console, on_lost));
         Ok(network)
     }

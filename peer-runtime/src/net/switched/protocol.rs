@@ -13,7 +13,7 @@ use super::subnet::Subnet;
 /// The argument that makes a process a switch.
 pub(super) const SWITCH: &str = "--peer-switch=1";
 
-/// The first message. Answered with `Result<(), String>`.
+/// The first message. Answered with `Option<(bool, String)>`: whether an error is a refusal, and its text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Setup {
     pub(super) id: u32,

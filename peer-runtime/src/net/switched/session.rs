@@ -131,9 +131,6 @@ impl Session {
     /// Blocks until the switch has answered.
     pub(super) fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
         let state = self.state.lock();
-        if state.is_closed {
-            return Ok(NetworkReport::default());
-        }
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
         let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
         let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();

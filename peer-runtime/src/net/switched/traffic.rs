@@ -20,7 +20,8 @@ pub(super) fn notes(traffic: &Traffic, idle: &[&str]) -> Vec<String> {
     }
     let lost: u64 = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
     if lost > 0 {
-        notes.push(format!("frames that the network lost through overload, not through a fault: {lost}"));
+        let limit = if traffic.unread.is_empty() { "" } else { "; the sysctl `net.core.rmem_max` limits its buffers" };
+        notes.push(format!("frames that the network lost through overload, not through a fault: {lost}{limit}"));
     }
     notes
 }

@@ -7,7 +7,9 @@ mod passing;
 mod redirect;
 mod refusal;
 mod tcp_table;
+#[cfg(not(test))] // The unit tests link this crate twice.
+mod wrappers;
 
 pub(crate) use fabric::Fabric;
 pub(crate) use passing::{receive_socket, send_socket};
-pub(crate) use redirect::{redirect_connect, redirect_thread};
+pub(crate) use redirect::{redirect_process, redirect_thread};

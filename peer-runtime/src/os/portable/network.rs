@@ -9,7 +9,7 @@ fn refused<T>() -> io::Result<T> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "`network` needs Linux with the GNU C library"))
 }
 
-pub(crate) fn redirect_connect(
+pub(crate) fn redirect_process(
     _: fn(Ipv4Addr) -> Option<u32>,
     _: fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>,
 ) -> io::Result<()> {

@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 use std::time::Instant;
 
 use super::capture::Capture;
-use super::frame::{self, Headers, PACKET, Tcp};
+use super::frame::{self, Fragments, Headers, PACKET, Tcp};
 use super::link::Link;
 use crate::net::switched::protocol::{Hits, Traffic};
 use crate::net::switched::rule::{Effect, Hosts, Rule};
@@ -35,11 +35,13 @@ pub(crate) struct Forwarder {
     serial: u64,
     /// The sources and destinations of the connections that were reset.
     reset: BTreeSet<(SocketAddrV4, SocketAddrV4)>,
+    fragments: Fragments,
     pub(super) capture: Capture,
 }
 
 struct Held {
     pair: Pair,
+    sent: Instant,
     headers: Headers,
     frame: Vec<u8>,
 }
@@ -53,13 +55,13 @@ enum Fate {
 
 impl Forwarder {
     pub(crate) fn new(subnet: Subnet, seed: u64) -> Self {
-        let (hosts, rules, links, held, reset, capture) = Default::default();
-        Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, capture }
+        let (hosts, rules, links, held, reset, fragments, capture) = Default::default();
+        Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, fragments, capture }
     }
 
     /// Takes a frame from the cable of the host `from`.
     pub(crate) fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
-        let Some(headers) = Headers::of(frame) else { return };
+        let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers)) else { return };
         let ip = *headers.destination.ip();
         if let Some(to) = self.subnet.host(ip).filter(|to| self.hosts.contains(to)) {
             self.forward((from, to), headers, frame, now, transmit);
@@ -92,7 +94,7 @@ impl Forwarder {
                 Some(at) => {
                     self.serial += 1;
                     self.held_bytes += frame.len() + HELD_OVERHEAD;
-                    self.held.insert((at, self.serial), Held { pair, headers, frame: frame.to_vec() });
+                    self.held.insert((at, self.serial), Held { pair, sent: now, headers, frame: frame.to_vec() });
                 }
             }
         }
@@ -124,7 +126,7 @@ impl Forwarder {
     }
 
     /// Delivers a delayed frame, unless a later fault forbids that.
-    fn arrive(&mut self, Held { pair, headers, frame }: Held, now: Instant, transmit: Transmit<'_>) {
+    fn arrive(&mut self, Held { pair, headers, frame, .. }: Held, now: Instant, transmit: Transmit<'_>) {
         self.held_bytes -= frame.len() + HELD_OVERHEAD;
         if self.effect(pair, &headers, |effect| effect.is_cut).is_cut {
             self.record(pair, &frame, Fate::Dropped("dropped: cut"), now);
@@ -161,19 +163,24 @@ impl Forwarder {
         self.serial
     }
 
-    /// Removes rules, and delivers the frames that they were delaying.
+    /// Removes rules, and schedules the frames that they were delaying under the remaining ones.
     pub(super) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
         let healed: Vec<_> = numbers.iter().filter_map(|number| self.rules.remove_entry(number)).collect();
         let delays = |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
         let delaying: Vec<_> = healed.iter().map(|(_, (rule, _))| rule).filter(|rule| delays(&rule.effect)).collect();
-        for (key, held) in std::mem::take(&mut self.held) {
+        let mut cleared = BTreeSet::new();
+        for ((mut at, number), held) in std::mem::take(&mut self.held) {
             if delaying.iter().any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports())) {
-                self.link(held.pair, now).clear(now);
-                self.arrive(held, now, transmit);
-            } else {
-                self.held.insert(key, held);
+                let effect = self.effect(held.pair, &held.headers, delays);
+                let link = self.link(held.pair, now);
+                if cleared.insert(held.pair) {
+                    link.clear(held.sent);
+                }
+                at = link.arrival(&effect, held.frame.len() - PACKET, held.sent).unwrap_or(at);
             }
+            self.held.insert((at, number), held);
         }
+        self.release(now, transmit);
         healed.into_iter().map(|(number, (_, hits))| (number, hits)).collect()
     }
 
@@ -186,7 +193,7 @@ impl Forwarder {
 
     /// Whether a frame belongs to a connection that was reset. If so, answers with a RST.
     fn rejects(&mut self, from: u8, headers: &Headers, transmit: Transmit<'_>) -> bool {
-        let Headers { source, destination, tcp } = *headers;
+        let Headers { source, destination, tcp, .. } = *headers;
         match tcp {
             Some(Tcp::Open) => {
                 // A new connection uses the same ports.

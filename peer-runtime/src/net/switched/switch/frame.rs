@@ -1,5 +1,6 @@
 //! Reads and builds the frames on a cable: a `virtio_net_hdr`, an Ethernet header, and an IPv4 packet.
 
+use std::collections::VecDeque;
 use std::net::SocketAddrV4;
 
 use etherparse::{Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice};
@@ -18,6 +19,8 @@ pub(crate) struct Headers {
     pub(crate) source: SocketAddrV4,
     pub(crate) destination: SocketAddrV4,
     pub(super) tcp: Option<Tcp>,
+    /// For a fragment, the number of its datagram.
+    datagram: Option<u16>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -50,12 +53,34 @@ impl Headers {
             }
             _ => (0, 0, None),
         };
+        let datagram = ip.is_fragmenting_payload().then(|| ip.identification());
         let source = SocketAddrV4::new(ip.source_addr(), from);
-        Some(Self { source, destination: SocketAddrV4::new(ip.destination_addr(), to), tcp })
+        Some(Self { source, destination: SocketAddrV4::new(ip.destination_addr(), to), tcp, datagram })
     }
 
     pub(super) fn ports(&self) -> [u16; 2] {
         [self.source.port(), self.destination.port()]
+    }
+}
+
+/// The headers of the latest first fragments. Only those have the ports of a datagram.
+#[derive(Default)]
+pub(super) struct Fragments(VecDeque<Headers>);
+
+impl Fragments {
+    const KEPT: usize = 1024;
+
+    pub(super) fn with_ports(&mut self, headers: Headers) -> Headers {
+        let key = |it: &Headers| (it.datagram, *it.source.ip(), *it.destination.ip());
+        match (headers.datagram, headers.ports()) {
+            (None, _) => headers,
+            (Some(_), [0, 0]) => self.0.iter().copied().find(|first| key(first) == key(&headers)).unwrap_or(headers),
+            (Some(_), _) => {
+                self.0.truncate(Self::KEPT);
+                self.0.push_front(headers);
+                headers
+            }
+        }
     }
 }
 

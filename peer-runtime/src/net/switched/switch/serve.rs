@@ -38,7 +38,8 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
 fn serve() -> io::Result<()> {
     let origin = UnixStream::from(rustix::io::dup(rustix::stdio::stdin())?);
     let switch = Switch::new(protocol::receive(&origin)?);
-    protocol::send(&origin, &switch.as_ref().map(drop).map_err(ToString::to_string))?;
+    let problem = switch.as_ref().err().map(|error| (error.kind() == io::ErrorKind::Unsupported, error.to_string()));
+    protocol::send(&origin, &problem)?;
     let mut switch = switch?;
     loop {
         if switch.forward_until_event(&origin)? {

@@ -139,9 +139,11 @@ fn add_names(names: &str) -> io::Result<()> {
 
 fn new_network() -> io::Result<(File, Netlink)> {
     unshare(libc::CLONE_NEWNET)?;
-    // Both fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
+    // These fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    // A reset needs an answer to its SYN, even just after a keepalive probe.
+    let _ = fs::write("/proc/sys/net/ipv4/tcp_invalid_ratelimit", "0");
     Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
 }
 

@@ -1,7 +1,7 @@
 //! Moves a socket into a test network when it first uses an address of that network.
 //!
 //! The address alone decides, so any number of tests can share a thread. A seccomp filter reports the calls of a test's
-//! threads and child processes. Older threads cannot get that filter, so this crate also wraps `connect`.
+//! threads and child processes. Older threads cannot get that filter, so `wrappers` reports their calls.
 
 use std::ffi::{c_int, c_void};
 use std::mem::offset_of;
@@ -34,8 +34,8 @@ static ROUTER: OnceLock<Router> = OnceLock::new();
 
 const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_in6>();
 
-/// Redirects the C library's `connect` on all threads of this process.
-pub(crate) fn redirect_connect(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
+/// Redirects the functions of the C library on all threads of this process.
+pub(crate) fn redirect_process(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
     ROUTER.get_or_init(|| Router { pid: std::process::id(), mark_of, socket_in });
     Ok(())
 }
@@ -97,6 +97,10 @@ impl Route {
         let is_in_use = kind == Type::STREAM && (old.peer_addr().is_ok() || old.is_listener()?);
         if old.mark()? == self.mark || is_in_use || ![Domain::IPV4, Domain::IPV6].contains(&domain) {
             return Ok(None);
+        }
+        // A socket that is bound to an address, or has moved before, serves something else.
+        if old.mark()? != 0 || old.local_addr()?.as_socket().is_some_and(|local| !local.ip().is_unspecified()) {
+            return Err(Errno::NETUNREACH.into());
         }
         let protocol = old.protocol()?.map_or(0, c_int::from);
         let new = Socket::from((self.socket_in)(self.ip, [domain.into(), kind.into(), protocol])?);
@@ -166,29 +170,12 @@ fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
     }
 }
 
-/// Takes the place of the C library's `connect`. In a process without a network, it only calls that function.
-///
-/// # Safety
-/// `address` is null, or points to `length` bytes.
-#[cfg(not(test))] // The unit tests link this crate twice.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn connect(fd: c_int, address: *const u8, length: libc::socklen_t) -> c_int {
-    type Connect = unsafe extern "C" fn(c_int, *const u8, libc::socklen_t) -> c_int;
-    static NEXT: OnceLock<Option<Connect>> = OnceLock::new();
-    // SAFETY: as the caller promises. `dlsym` returns a function of this type, or null in a static executable.
-    unsafe {
-        if !address.is_null()
-            && let Some(route) = ip_of(std::slice::from_raw_parts(address, length as usize)).and_then(Route::to)
-            && let Err(error) = route.take_own(fd)
-        {
-            *libc::__errno_location() = errno(&error).raw_os_error();
-            return -1;
-        }
-        let find =
-            || std::mem::transmute::<*mut c_void, Option<Connect>>(libc::dlsym(libc::RTLD_NEXT, c"connect".as_ptr()));
-        match NEXT.get_or_init(find) {
-            Some(next) => next(fd, address, length),
-            None => libc::syscall(libc::SYS_connect, fd, address, length) as c_int,
-        }
-    }
+/// Moves the socket `fd` of this thread, if the `sockaddr` is in a network.
+#[cfg(not(test))]
+pub(super) fn before_call(fd: RawFd, address: &[u8]) -> Result<(), Errno> {
+    /// Two threads may send the first datagram of one socket.
+    static MOVING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
+    let Some(route) = ip_of(address).and_then(Route::to) else { return Ok(()) };
+    let _moving = MOVING.lock();
+    route.take_own(fd).map_err(|error| errno(&error))
 }

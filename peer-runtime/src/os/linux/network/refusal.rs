@@ -9,27 +9,32 @@ const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_
 const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`";
 const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 
-/// The error of a `step` in building namespaces, with its fix.
+/// The error of a `step` in building namespaces. A refusal has the kind `Unsupported`, and names its fix.
 pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| {
         let is =
             |name, value| fs::read_to_string(format!("/proc/sys/kernel/{name}")).is_ok_and(|it| it.trim() == value);
         let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists());
         let fix = match Errno::from_io_error(&error) {
-            Some(Errno::PERM | Errno::ACCESS) => match is("apparmor_restrict_unprivileged_userns", "1") {
-                true if is_container => &format!("{DOCKER}, and on its host {UBUNTU}"),
-                true => UBUNTU,
-                false if is_container => DOCKER,
-                false if is("unprivileged_userns_clone", "0") => {
-                    "run `sudo sysctl -w kernel.unprivileged_userns_clone=1`"
+            Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS) => {
+                match is("apparmor_restrict_unprivileged_userns", "1") {
+                    true if is_container => &format!("{DOCKER}, and on its host {UBUNTU}"),
+                    true => UBUNTU,
+                    false if is_container => DOCKER,
+                    false if is("unprivileged_userns_clone", "0") => {
+                        "run `sudo sysctl -w kernel.unprivileged_userns_clone=1`"
+                    }
+                    false => &format!("on Ubuntu, {UBUNTU}; in Docker, {DOCKER}"),
                 }
-                false => &format!("on Ubuntu, {UBUNTU}; in Docker, {DOCKER}"),
-            },
+            }
             Some(Errno::NOSPC) => "run `sudo sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000`",
-            Some(Errno::OPNOTSUPP) => "run `sudo modprobe veth`",
+            Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
+            Some(Errno::INVAL) if fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() > 1) => {
+                "turn off what starts a thread before `main`, such as jemalloc's `background_thread`"
+            }
             _ => return io::Error::other(format!("cannot {step}: {error}")),
         };
-        io::Error::other(format!("cannot {step}: {error}\nhelp: {fix}"))
+        io::Error::new(io::ErrorKind::Unsupported, format!("cannot {step}: {error}\nhelp: {fix}"))
     }
 }
 
