@@ -9,6 +9,7 @@ mod etcd;
 mod faults;
 mod lifecycle;
 mod model;
+mod nemesis;
 mod outside;
 mod random;
 mod reports;

@@ -10,7 +10,7 @@ pub(crate) fn program(name: &str) -> PathBuf {
     installed::installed_by(name, "micromamba install -c conda-forge etcd")
 }
 
-fn arguments(node: &Member) -> Vec<String> {
+pub(crate) fn arguments(node: &Member) -> Vec<String> {
     let members: Vec<_> = node.all().map(|member| format!("m{}=http://{}", member.rank(), member.addr(2380))).collect();
     vec![
         format!("--name=m{}", node.rank()),

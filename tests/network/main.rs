@@ -3,8 +3,10 @@
 
 mod clients;
 mod etcd;
+mod etcd_histories;
 mod faults;
 mod groups;
+mod nemesis;
 mod peers;
 mod postgres;
 mod redis;

@@ -1,0 +1,50 @@
+//! The network faults of the nemesis.
+
+use std::net::{SocketAddr, UdpSocket};
+
+use peer::nemesis::Nemesis;
+use peer::prelude::*;
+use support::{DEADLINE, SHORT};
+
+/// Sends a datagram with this node's rank to all nodes, again and again. Returns the ranks of those that arrive.
+#[remote]
+fn hears(rank: u8, all: Vec<SocketAddr>) -> peer::Result<Vec<u8>> {
+    let socket = UdpSocket::bind(all[usize::from(rank)])?;
+    socket.set_read_timeout(Some(SHORT / 30))?;
+    let (mut heard, mut sender) = (std::collections::BTreeSet::new(), [0]);
+    for _ in 0..10 {
+        all.iter().try_for_each(|other| socket.send_to(&[rank], other).map(drop))?;
+        while socket.recv(&mut sender).is_ok() {
+            heard.extend(sender);
+        }
+    }
+    Ok(heard.into_iter().collect())
+}
+
+/// Waits until each of three nodes hears exactly these ranks.
+async fn until_heard(nodes: &Nodes, expected: [&[u8]; 3]) -> peer::Result {
+    let all: Vec<_> = nodes.iter().map(|node| node.addr(7000)).collect();
+    let of = |rank: u8| nodes[usize::from(rank)].call(hears, (rank, all.clone())).timeout(DEADLINE);
+    let is_expected = async || -> peer::Result {
+        let heard = <[_; 3]>::from(tokio::try_join!(of(0), of(1), of(2))?);
+        if heard == expected { Ok(()) } else { Err(format!("{heard:?}").into()) }
+    };
+    Ok(eventually(DEADLINE, is_expected).await?)
+}
+
+macro_rules! network_fault {
+    ($name:ident, $fault:literal, $heard:expr) => {
+        #[peer_test(nodes = 3, network)]
+        async fn $name(nodes: Nodes) -> peer::Result {
+            let nemesis = Nemesis::new(&nodes).schedule(concat!("peer schedule 1\n", $fault, "\nend"));
+            nemesis.run(Duration::ZERO, until_heard(&nodes, $heard)).await?;
+            until_heard(&nodes, [&[0, 1, 2]; 3]).await
+        }
+    };
+}
+
+network_fault!(an_isolated_node_is_alone, "isolate 1 for 1h", [&[0, 2], &[1], &[0, 2]]);
+network_fault!(a_partition_has_two_sides, "partition 0,1 for 1h", [&[0, 1], &[0, 1], &[2]]);
+network_fault!(a_muted_node_still_hears, "mute 0 for 1h", [&[0, 1, 2], &[1, 2], &[1, 2]]);
+network_fault!(loss_hits_both_directions, "loss 100% 0 for 1h", [&[0], &[1, 2], &[1, 2]]);
+network_fault!(delay_hits_both_directions, "delay 50s 0 for 1h", [&[0], &[1, 2], &[1, 2]]);
