@@ -5,6 +5,8 @@
 //! rest is split into reads. Users' builds do not contain this module.
 
 mod console;
+#[cfg(feature = "faults")]
+mod faults;
 mod hello;
 mod messages;
 #[cfg(feature = "faults")]
@@ -19,6 +21,8 @@ mod terms;
 mod tests;
 
 pub use console::console;
+#[cfg(feature = "faults")]
+pub use faults::{histories, schedules};
 pub use hello::hello;
 pub use messages::messages;
 #[cfg(feature = "faults")]
@@ -41,10 +45,14 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("console", console),
     ("frames", frames),
     ("hello", hello),
+    #[cfg(feature = "faults")]
+    ("histories", histories),
     ("messages", messages),
     #[cfg(feature = "faults")]
     ("packets", packets),
     ("payloads", payloads),
+    #[cfg(feature = "faults")]
+    ("schedules", schedules),
     #[cfg(feature = "erlang")]
     ("terms", terms),
 ];

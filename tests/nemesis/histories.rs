@@ -132,3 +132,10 @@ async fn a_history_with_hardly_any_success_fails() {
     (0..100).for_each(|value| history.client(0).invoke("x", Write(value)).ok(Done));
     says(history.check().await.unwrap_err(), &["1 of 30 operations of one kind succeeded"]);
 }
+
+#[peer_test]
+async fn a_history_without_a_read_fails() {
+    let history = History::<Registers<u64>>::new();
+    history.client(0).write("x", 1, reply(())).await;
+    says(history.check().await.unwrap_err(), &["no read succeeded"]);
+}

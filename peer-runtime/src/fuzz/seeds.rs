@@ -23,6 +23,10 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "frames" => frames(),
         "hello" => hello(),
         #[cfg(feature = "faults")]
+        "histories" => super::faults::saved_histories(),
+        #[cfg(feature = "faults")]
+        "schedules" => vec![crate::nemesis::file::PINNED.into()],
+        #[cfg(feature = "faults")]
         "packets" => super::packets::seeds(),
         "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]

@@ -24,6 +24,12 @@ pub trait Checker: Sized + 'static {
     #[doc(hidden)]
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;
 
+    /// Whether the reply to this request depends on the state.
+    #[doc(hidden)]
+    fn observes(_input: &Self::Input) -> bool {
+        true
+    }
+
     /// Checks the operations of one key, which are sorted by their beginning.
     #[doc(hidden)]
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding;

@@ -93,6 +93,10 @@ impl Checker for KeyValue {
         }
     }
 
+    fn observes(input: &KeyValueInput) -> bool {
+        *input == Get
+    }
+
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {
         let gets = operations.iter().filter(|operation| operation.input == Get);
         let mut replies: Vec<&str> = gets.map(|get| text(get)).chain([""]).collect();

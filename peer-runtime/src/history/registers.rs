@@ -120,6 +120,10 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         }
     }
 
+    fn observes(input: &Self::Input) -> bool {
+        matches!(input, Read | CompareAndSet(..))
+    }
+
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {
         let mut values = Numbering::new();
         for value in [None].into_iter().chain(operations.iter().filter_map(|operation| compared(operation))) {

@@ -26,7 +26,7 @@ pub enum Verdict {
     Invalid(String),
     /// The search reached a limit, or a set lacks its last read.
     Undecided(String),
-    /// No reply is wrong, but less than 5% of all operations succeeded, or of a kind that was tried 20 times.
+    /// No reply is wrong, but no read succeeded, or less than 5% of all operations, or of a kind that was tried 20 times.
     Vacuous(String),
 }
 
@@ -74,10 +74,11 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
         Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
     };
-    too_few(all.iter().collect(), "operations").or_else(|| {
-        let kinds = grouped(all, |operation| discriminant(&operation.input)).into_iter();
-        kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind"))
-    })
+    let kinds = grouped(all, |operation| discriminant(&operation.input)).into_iter();
+    let is_observed = all.iter().any(|operation| operation.is_ok() && C::observes(&operation.input));
+    too_few(all.iter().collect(), "operations")
+        .or_else(|| kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind")))
+        .or_else(|| (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned()))
 }
 
 /// Groups and their items keep the order of `all`.

@@ -72,9 +72,13 @@ impl Cluster {
         hit: &[Peer],
         lasting: impl Future,
     ) -> Result<(), Error> {
-        let names = hit.iter().map(|node| node.name().to_owned()).collect();
-        let target = if matches!(target, Target::Ranks(_)) { format!("rank {target}") } else { target.to_string() };
-        let band = FaultBand::begin(format!("{action} {target}"), names);
+        let names: Vec<_> = hit.iter().map(|node| node.name().to_owned()).collect();
+        let text = match target {
+            Target::All => format!("{action} all"),
+            Target::Ranks(_) => format!("{}: {action}", names.join(", ")),
+            Target::Role(role) => format!("{}: {action} {role}", names.join(", ")),
+        };
+        let band = FaultBand::begin(text, names);
         // The faults of a disk have their own bands.
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);

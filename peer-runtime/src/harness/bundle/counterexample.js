@@ -26,7 +26,8 @@ function showCounterexample(operations) {
     const row = add(find("#counterexample table"), "tr", "", `is-${bar.kind}`);
     add(row, "td", bar.client === undefined ? "fault" : `client ${bar.client}`);
     const label = add(row, "td");
-    add(label, "code", bar.text);
+    const shortened = bar.text.replace(/[^\s,:]+/g, word => (names.includes(word) ? short(word) : word));
+    add(label, "code", bar.kind === "band" ? shortened : bar.text);
     add(label, "small", bar.note);
     // An operation without a reply can take effect at any later time.
     const from = times.indexOf(bar.at);

@@ -67,7 +67,11 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
             Ok(bytes) => outcome.attachments.push((format!("{name}.bin"), bytes.into())),
             Err(error) => outcome.comments.push(format!("cannot save `{name}.bin`: {error}")),
         }
-        if let Some((history::Verdict::Invalid(_), rows)) = history.checked() {
+        if let Some((history::Verdict::Invalid(why), rows)) = history.checked() {
+            // The explanation may quote the time-out of a client. That is no reason to blame a node that waits now.
+            if outcome.problem.as_ref().is_some_and(|problem| problem.to_string().contains(&why)) {
+                outcome.first_cause.take_if(|cause| cause.before.is_none());
+            }
             outcome.counterexample = rows;
         }
     }

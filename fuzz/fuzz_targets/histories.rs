@@ -1,0 +1,6 @@
+//! Fuzzes the reader of saved histories.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    peer_runtime::fuzz::histories(input);
+});

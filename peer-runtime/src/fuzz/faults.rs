@@ -1,0 +1,38 @@
+//! Saved histories and schedules.
+
+use std::time::Duration;
+
+use crate::history::{Checker, History, KeyValue, Registers, Set, file};
+use crate::nemesis::file::parse;
+
+/// Every history that loads can be checked, and saved again.
+pub fn histories(input: &[u8]) -> bool {
+    history::<Registers<u64>>(input) | history::<KeyValue>(input) | history::<Set<u64>>(input)
+}
+
+fn history<C: Checker>(input: &[u8]) -> bool {
+    let Ok(operations) = file::decode::<C>(input) else { return false };
+    let again = file::encode::<C>(&operations).and_then(|bytes| file::decode::<C>(&bytes)).expect("a saved history");
+    let verdict = |operations| History::<C>::of(operations).time_limit(Duration::MAX).memory_limit(1 << 20).verdict();
+    assert_eq!(verdict(operations), verdict(again));
+    true
+}
+
+/// A schedule is refused with its line, or is the same after it was written again.
+pub fn schedules(input: &[u8]) -> bool {
+    let read = parse(&String::from_utf8_lossy(input), |_| Ok(()));
+    match &read {
+        Ok(schedule) => assert_eq!(parse(&schedule.to_string(), |_| Ok(())), read),
+        Err(why) => assert!(why.starts_with("line "), "{why}"),
+    }
+    read.is_ok()
+}
+
+/// A history of each checker.
+#[cfg(test)]
+pub(super) fn saved_histories() -> Vec<Vec<u8>> {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/nemesis/pinned");
+    ["registers", "key_value", "set"]
+        .map(|name| std::fs::read(format!("{folder}/{name}.bin")).expect("a sample"))
+        .into()
+}
