@@ -32,5 +32,7 @@ pages! {
 #[cfg(feature = "faults")]
 pages! {
     disks: "disks.md"
+    histories: "histories.md"
+    nemesis: "nemesis.md"
     network: "network.md"
 }
