@@ -11,7 +11,9 @@ Environment:
   PEER_JOBS=N               as --jobs
   RUST_TEST_THREADS=N       as --test-threads
   PEER_TIMETRAP_FACTOR=N    multiplies every time limit
-  PEER_SEED=SEED            the seed of random orders
+  PEER_SEED=SEED            the seed of random orders and faults
+  PEER_NEMESIS=FILE         replays a schedule of the nemesis (feature `faults`)
+  PEER_SHRINK=TIME          shrinks the schedule of a failed test for this long
   PEER_DEBUG=NODE           holds this node until a debugger is attached, and lifts time limits
   PEER_PLACEMENT=HOST,..    runs nodes on other hosts (feature `hosts`)
   PEER_FAIL_ON_SKIP=1       fails tests that skip themselves
