@@ -93,8 +93,6 @@ mod book;
 #[cfg(feature = "erlang")]
 pub use peer_runtime::erlang;
 pub use peer_runtime::node;
-#[cfg(feature = "faults")]
-pub use peer_runtime::{history, nemesis};
 pub use peer_runtime::{
     Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
     Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
@@ -107,6 +105,8 @@ pub use peer_runtime::{Disk, FileLoss, PowerLoss};
 pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
 #[cfg(feature = "test")]
 pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
+#[cfg(feature = "faults")]
+pub use peer_runtime::{history, nemesis};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]
