@@ -44,7 +44,8 @@ fn row(what: &str, test: &str, backtrace: &str, expected: &str) -> peer::Result 
     let (mut times, mut peaks) = (Vec::new(), Vec::new());
     for _ in 0..RUNS {
         let begun = Instant::now();
-        let output = Command::new(env::current_exe()?).args(["--exact", test]).env("RUST_BACKTRACE", backtrace).output()?;
+        let output =
+            Command::new(env::current_exe()?).args(["--exact", test]).env("RUST_BACKTRACE", backtrace).output()?;
         times.push(begun.elapsed().as_millis());
         let text = String::from_utf8(output.stdout)?;
         assert!(text.contains(expected), "{text}");
