@@ -44,3 +44,12 @@ async fn a_sync_that_cannot_be_inspected_is_not_lost() -> peer::Result {
     assert_eq!(list(&shell.priv_dir()?), "a=new");
     Ok(())
 }
+
+#[peer_test]
+async fn a_sync_that_cannot_be_inspected_meets_the_fault() -> peer::Result {
+    let shell = after(&format!("{} pwritev2", script())).await;
+    shell.disk().hold_syncs().await?;
+    shell.input("../calls undumpable\n")?;
+    shell.disk().held().await?;
+    Ok(shell.kill().await?)
+}

@@ -125,3 +125,10 @@ async fn a_restored_file_has_its_extended_attributes() -> peer::Result {
     assert_eq!(value, [7]);
     Ok(())
 }
+
+#[peer_test]
+async fn deleted_files_do_not_pile_up() -> peer::Result {
+    let shell = after("for n in 1 2 3; do touch $(seq -f $n-%g 550); sync $n-*; rm $n-*; done").await;
+    assert_eq!(shell.power_off().await?.files().len(), 550);
+    Ok(())
+}

@@ -21,6 +21,9 @@ async fn a_power_loss_changes_nothing_outside() -> peer::Result {
         // What was durable outside stays so inside.
         ("mv ../out/x a; sync .", "a=1", ""),
         ("put ../out/y 2; sync ../out/y; mv ../out/y a; sync .", "a=2", "x=1"),
+        ("printf 2 | dd of=../out/y oflag=sync; mv ../out/y a; sync .", "a=2", "x=1"),
+        ("printf 2 | dd of=../out/y oflag=sync; put a 3; sync .", "a=", "x=1 y=2"),
+        ("mkdir -p ../out/t/e; put ../out/t/e/a 2; sync ../out/t/e/a; mv ../out/t d; sync .", "d(e(a=2))", "x=1"),
         ("mv ../out d; sync .; mkdir ../out", "d(x=1)", ""),
         ("mkdir d; put d/a 2; sync d/a; mv d ../out; sync .; mv ../out/d e; sync .", "e(a=2)", "x=1"),
     ];

@@ -1,7 +1,7 @@
 //! What the report of a failed test says about disks.
 
 use peer::prelude::*;
-use support::{driven, run};
+use support::{driven, run, says};
 
 use crate::shell::after;
 
@@ -55,4 +55,28 @@ async fn crashes_while_syncs_are_held(nodes: Nodes) -> peer::Result {
 async fn a_traced_node_with_a_held_sync_has_a_crash_site() {
     let line = 1 + include_str!("reports.rs").lines().position(|line| line.contains("process::abort")).unwrap();
     run(&mut driven!("crashes_while_syncs_are_held")).failed().says(&["SIGABRT", &format!("reports.rs:{line}")]);
+}
+
+#[peer_test]
+async fn a_power_loss_says_what_it_could_not_test() -> peer::Result {
+    says(after("put ../a 1").await.power_off().await?, &["the node has no file in its directory"]);
+    let loss = after("printf 1 | dd of=a oflag=dsync; put a 2").await.power_off().await?;
+    assert!(loss.had_files() && loss.exempt() == [std::path::Path::new("a")]);
+    says(loss, &["nothing lost, 1 file not tested", r#""a" was not tested"#]);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, disks)]
+#[ignore = "another test runs it"]
+async fn crashes_before_a_power_loss(nodes: Nodes) -> peer::Result {
+    let pid = nodes[0].os_pid().unwrap();
+    nodes[0].cast(crash, ());
+    support::until("the crash", async || support::is_gone(pid)).await;
+    nodes[0].power_off().await?;
+    Ok(nodes[0].restart().await?)
+}
+
+#[peer_test]
+async fn a_power_loss_hides_no_crash() {
+    run(&mut driven!("crashes_before_a_power_loss")).failed().says(&["FAILED (crashed)"]);
 }

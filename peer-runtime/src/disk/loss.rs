@@ -14,6 +14,9 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct PowerLoss {
     files: Vec<FileLoss>,
+    /// The files that could lose nothing, since they were written synchronously.
+    pub(super) exempt: Vec<PathBuf>,
+    had_files: bool,
 }
 
 /// What one file or directory has lost: bytes, a change of its name, or both.
@@ -42,9 +45,9 @@ pub(super) enum NameChange {
 }
 
 impl PowerLoss {
-    pub(super) fn new(mut files: Vec<FileLoss>) -> Self {
+    pub(super) fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
         files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
-        Self { files }
+        Self { files, exempt: Vec::new(), had_files }
     }
 
     /// Returns the number of bytes that all files have lost.
@@ -57,8 +60,23 @@ impl PowerLoss {
         &self.files
     }
 
+    /// Returns the files that were not tested: they keep everything, since the node opened them with `O_SYNC` or a
+    /// similar flag. The paths are those of that moment.
+    pub fn exempt(&self) -> &[PathBuf] {
+        &self.exempt
+    }
+
+    /// Returns whether the directory had a regular file. If not, the node may keep its data elsewhere.
+    pub fn had_files(&self) -> bool {
+        self.had_files
+    }
+
     pub(super) fn summary(&self) -> String {
         match self.files.len() as u64 {
+            0 if !self.had_files => "the node has no file in its directory".to_owned(),
+            0 if !self.exempt.is_empty() => {
+                format!("nothing lost, {} not tested", count(self.exempt.len() as u64, "file"))
+            }
             0 => "everything was synced".to_owned(),
             files => format!("{} changed, {} lost", count(files, "file"), count(self.bytes(), "byte")),
         }
@@ -80,7 +98,8 @@ impl FileLoss {
 impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "power loss: {}", self.summary())?;
-        self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))
+        self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))?;
+        self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))
     }
 }
 

@@ -117,8 +117,9 @@ impl Disk {
             shared.faults.kill();
         }
         shared.wait_gone().await;
-        if !shared.process.has_ended() {
-            return Err(refusal(ErrorKind::Timeout, "its process has survived SIGKILL"));
+        let leaked = io_thread::within(Deadline::after(Duration::ZERO), shared.process.gone()).await;
+        if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
+            return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));
         }
         let _name = Reservation::take(self.0.name())
             .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken its name and directory"))?;

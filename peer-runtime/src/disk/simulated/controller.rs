@@ -89,7 +89,11 @@ impl Controller {
                     return delay - waited;
                 }
                 Some(SyncFault::Fail) => sync.call.answer(Answer::Error(Errno::IO)),
-                _ => self.complete(&sync.call, &sync.effects, disk::answer_without_kernel(&sync.call.notification)),
+                // A simulated sync need not wait for the real disk, too.
+                _ if self.problem.is_none() && disk::is_plain_sync(&sync.call.notification) => {
+                    self.complete(&sync.call, &sync.effects, Answer::Value(0));
+                }
+                _ => self.complete(&sync.call, &sync.effects, Answer::Continue),
             }
         }
         Duration::MAX
@@ -101,7 +105,13 @@ impl Controller {
             && call.is_waiting()
         {
             self.fail(error);
-            call.answer(Answer::Continue);
+            if disk::is_plain_sync(&call.notification) {
+                // Its file is unknown, but it must not escape a fault.
+                let (call, since) = (call.clone(), Instant::now());
+                self.pending.push_back(PendingSync { call, effects: Vec::new(), path: ".".into(), since });
+            } else {
+                call.answer(Answer::Continue);
+            }
         }
     }
 
@@ -172,7 +182,11 @@ impl Controller {
             Effect::CreateWriteThrough(creation) if self.image.locate(&creation.directory)?.is_some() => {
                 creation.perform(&call.listener, &call.notification)?.map_or(Ok(()), |file| self.write_through(&file))
             }
-            Effect::CreateWriteThrough(_) | Effect::Allocate(_) | Effect::SetUpRing => Ok(()),
+            Effect::CreateWriteThrough(creation) => {
+                *self.image.created_elsewhere.entry(creation.path()?).or_default() += 1;
+                Ok(())
+            }
+            Effect::Allocate(_) | Effect::SetUpRing => Ok(()),
         }
     }
 
@@ -181,11 +195,13 @@ impl Controller {
             let text =
                 format!("writes {path:?} synchronously: such a file loses nothing, and `O_SYNC` escapes sync faults");
             self.faults.remark(Remark::WriteThrough, &text);
+            self.image.exempt.insert(path);
         }
         self.image.write_through(file)
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
+        self.faults.remark(Remark::LostTrack, &format!("its disk cannot tell what it syncs: {error}"));
         self.problem.get_or_insert(error);
     }
 
@@ -207,7 +223,8 @@ impl Controller {
     pub(super) fn lose_power(&mut self) -> io::Result<PowerLoss> {
         self.check()?;
         self.image.adopt_changes()?;
-        let loss = restore(&self.image)?;
+        let mut loss = restore(&self.image)?;
+        loss.exempt.extend(self.image.exempt.iter().cloned());
         self.faults.lost_power(&loss.summary());
         // The next start takes the whole directory as synced.
         self.image = Image::empty(&self.image.names.path)?;

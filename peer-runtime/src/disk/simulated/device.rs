@@ -112,7 +112,7 @@ impl Device {
     }
 
     pub(crate) async fn sync(&self) -> io::Result<()> {
-        self.ask(|disk| disk.image.sync_all()).await
+        self.ask(|disk| disk.check().and_then(|()| disk.image.sync_all())).await
     }
 
     /// Waits for a held sync. Returns `None` if syncs are not held, or no longer.

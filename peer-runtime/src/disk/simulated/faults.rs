@@ -12,6 +12,7 @@ use crate::util::timeouts::display;
 /// A limit of the simulation that the console of a peer mentions once.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) enum Remark {
+    LostTrack,
     Ring,
     SyncOutside,
     WriteThrough,

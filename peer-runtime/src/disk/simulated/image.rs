@@ -1,6 +1,6 @@
 //! What survives a power loss: names and contents. Where it is unknown whether something was synced, it survives.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::Metadata;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -12,6 +12,10 @@ use super::live::{self, about};
 use super::names::{Changes, Names};
 use crate::os::disk::{Birth, Inode, InodeId, timestamp_barrier};
 
+/// Above this many bytes or files whose removal is not synced, all names become durable, as in a journal commit.
+const DELETED_BYTES: u64 = 256 << 20;
+const DELETED_FILES: usize = 1000;
+
 /// The change time and the length of an inode.
 type Stamp = (i64, i64, u64);
 
@@ -20,6 +24,12 @@ pub(super) struct Image {
     /// A file that is missing here is empty.
     pub(super) contents: HashMap<InodeId, Content>,
     size: u64,
+    /// The size and the number of contents at the last search for deleted files.
+    searched_at: (u64, usize),
+    /// The relative paths of the files that have kept writes without a sync.
+    pub(super) exempt: BTreeSet<PathBuf>,
+    /// How often each path outside was created with `O_SYNC`. The inodes are unknown.
+    pub(super) created_elsewhere: HashMap<PathBuf, u32>,
     /// Files whose writes need no sync, until the process ends.
     write_through: HashSet<Birth>,
     /// Inodes that were synced without a name in the directory. They are copied if they get one.
@@ -32,9 +42,21 @@ pub(super) struct Image {
 
 impl Image {
     pub(super) fn empty(path: &Path) -> io::Result<Self> {
-        let (contents, write_through, synced_elsewhere, left) = Default::default();
+        let (contents, write_through, synced_elsewhere, left, searched_at, exempt, created_elsewhere) =
+            Default::default();
         let (names, synced_before) = (Names::new(root_at(path)?)?, SystemTime::UNIX_EPOCH);
-        Ok(Self { names, contents, size: 0, write_through, synced_elsewhere, synced_before, left })
+        Ok(Self {
+            names,
+            contents,
+            size: 0,
+            searched_at,
+            exempt,
+            created_elsewhere,
+            write_through,
+            synced_elsewhere,
+            synced_before,
+            left,
+        })
     }
 
     /// The relative path of an inode, if it is on this disk.
@@ -62,7 +84,45 @@ impl Image {
             let imports = self.sync_name(inode)?;
             return self.sync_each(imports, false);
         }
-        self.sync_each(vec![inode.clone()], false)
+        self.sync_each(vec![inode.clone()], false)?;
+        self.release_deleted()
+    }
+
+    fn release_deleted(&mut self) -> io::Result<()> {
+        let (size, files) = self.searched_at;
+        if self.size.abs_diff(size) < DELETED_BYTES / 4 && self.contents.len().abs_diff(files) < DELETED_FILES / 4 {
+            return Ok(());
+        }
+        let deleted = self.names.inodes().filter(|inode| matches!(live::link_count(inode), Ok(0)));
+        let sizes: Vec<u64> = deleted.filter_map(|inode| self.contents.get(&inode.id)).map(Content::size).collect();
+        if sizes.len() > DELETED_FILES || sizes.iter().sum::<u64>() > DELETED_BYTES {
+            self.sync_each(self.names.inodes().filter(|inode| inode.kind.is_dir()).cloned().collect(), false)?;
+        }
+        self.searched_at = (self.size, self.contents.len());
+        Ok(())
+    }
+
+    /// If a file that was created outside with `O_SYNC` has left its path, it may be any file that was never synced.
+    fn keep_possible_imports(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.created_elsewhere).iter().all(|(path, times)| *times == 1 && path.is_file()) {
+            return Ok(());
+        }
+        for (path, inode) in self.names.tree() {
+            if inode.kind.is_file() && !self.contents.contains_key(&inode.id) {
+                self.copy(&inode)?;
+                self.exempt.insert(self.names.relative(&path));
+            }
+        }
+        Ok(())
+    }
+
+    /// Remembers a sync outside. It covers the path, too: any directory on it may be moved in.
+    fn sync_elsewhere(&mut self, inode: &Inode) -> io::Result<()> {
+        let path = inode.path()?;
+        let ancestors = path.ancestors().skip(1).take_while(|directory| !directory.starts_with(&self.names.path));
+        let births = ancestors.filter_map(|directory| Some(Birth::of(&directory.metadata().ok()?)));
+        self.synced_elsewhere.extend(births.chain([inode.birth]));
+        Ok(())
     }
 
     pub(super) fn sync_all(&mut self) -> io::Result<()> {
@@ -78,6 +138,7 @@ impl Image {
     pub(super) fn process_ended(&mut self) -> io::Result<()> {
         let written = std::mem::take(&mut self.write_through);
         self.sync_each(self.names.inodes().filter(|inode| written.contains(&inode.birth)).cloned().collect(), false)?;
+        self.keep_possible_imports()?;
         self.left = self.walk()?.map(|(_, metadata)| (Birth::of(&metadata), stamp(&metadata))).collect();
         timestamp_barrier();
         Ok(())
@@ -110,7 +171,7 @@ impl Image {
             }
             inodes.extend(self.sync_name(&inode)?);
             if !self.names.contains(inode.id) {
-                self.synced_elsewhere.insert(inode.birth);
+                self.sync_elsewhere(&inode)?;
             } else if inode.kind.is_file() {
                 self.copy(&inode)?;
             } else if is_recursive {

@@ -44,7 +44,8 @@ pub(super) fn restore(image: &Image) -> io::Result<PowerLoss> {
     for (directory, permissions) in restoration.unlocked.into_iter().rev() {
         fs::set_permissions(directory, permissions)?;
     }
-    Ok(PowerLoss::new(restoration.losses))
+    let had_files = current.values().any(Metadata::is_file) || durable.values().any(|inode| inode.kind.is_file());
+    Ok(PowerLoss::new(restoration.losses, had_files))
 }
 
 fn survivors<'a>(

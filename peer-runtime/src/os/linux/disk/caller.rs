@@ -126,9 +126,11 @@ fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     /// The change makes the whole process undumpable. The lock keeps another thread from saving that state.
     static CHANGING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
     let _changing = CHANGING.lock();
-    let dumpable = dumpable_behavior();
+    let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
     // SAFETY: both take any number, and change only this thread.
     let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
+    // The change drops capabilities that the caller may have, too. Without them, the inspection fails and says so.
+    let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
     // Fails for a state that only the kernel can set, and the change has kept that one.
     let _ = dumpable.and_then(set_dumpable_behavior);
     before

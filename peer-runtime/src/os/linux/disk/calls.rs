@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::caller::{Caller, OpenFile};
 use super::creation::Creation;
 use super::inode::Inode;
-use crate::os::linux::seccomp::{Answer, Filter, Notification, Rule};
+use crate::os::linux::seccomp::{Filter, Notification, Rule};
 
 /// `O_SYNC` includes this bit.
 const SYNC_OPEN: u32 = libc::O_DSYNC as u32;
@@ -78,12 +78,9 @@ pub(crate) fn is_plain_write(Notification { call, args, .. }: &Notification) -> 
     !syncs && call.is_some_and(|call| WRITES.contains(&call))
 }
 
-/// The answer to a call that the simulated disk has served. A mere sync need not wait for the real disk, too.
-pub(crate) fn answer_without_kernel(notification: &Notification) -> Answer {
-    match notification.call {
-        Some(libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_sync | libc::SYS_syncfs) => Answer::Value(0),
-        _ => Answer::Continue,
-    }
+/// Whether the call does nothing but sync.
+pub(crate) fn is_plain_sync(notification: &Notification) -> bool {
+    matches!(notification.call, Some(libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_sync | libc::SYS_syncfs))
 }
 
 pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {

@@ -42,6 +42,10 @@ impl Creation {
         Ok(directory.map(|directory| Self { directory, name: name.to_owned(), flags, mode, creator }))
     }
 
+    pub(crate) fn path(&self) -> io::Result<PathBuf> {
+        Ok(self.directory.path()?.join(&self.name))
+    }
+
     /// Creates the file and answers the call. Returns the file, unless the call has failed.
     pub(crate) fn perform(&self, listener: &Listener, call: &Notification) -> io::Result<Option<Inode>> {
         let Self { directory, name, flags, mode, creator } = self;

@@ -173,7 +173,10 @@ fn move_up(fd: OwnedFd) -> io::Result<OwnedFd> {
     if let Ok(moved) = rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
         return Ok(moved);
     }
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current.is_some_and(|limit| limit <= LOWEST as u64 && (fd.as_raw_fd() as u64) < limit / 2) {
+        return Ok(fd); // Small disks leave the usual limit alone.
+    }
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     match rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
         Err(Errno::INVAL) => Ok(fd), // The hard limit allows no high number.
