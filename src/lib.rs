@@ -82,7 +82,7 @@
 //! - `erlang`: nodes of Erlang and Elixir, and nodes that Erlang starts.
 //!
 //! # Limits
-//! `peer` runs on Linux only. Containers, remote processes and processes of other users that a peer starts can survive
+//! Only Linux has all features. Containers, remote processes and processes of other users that a peer starts can survive
 //! it. The README links to the details.
 
 #![cfg_attr(not(feature = "harness"), allow(rustdoc::broken_intra_doc_links, reason = "some links need `harness`"))]
@@ -90,27 +90,35 @@
 #[cfg(doctest)]
 mod book;
 
-#[cfg(feature = "erlang")]
+#[cfg(not(unix))]
+mod inert;
+#[cfg(not(unix))]
+pub use inert::*;
+
+#[cfg(all(unix, feature = "erlang"))]
 pub use peer_runtime::erlang;
+#[cfg(unix)]
 pub use peer_runtime::node;
+#[cfg(unix)]
 pub use peer_runtime::{
     Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
     Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
     Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
     UNLIMITED, WaitBoot, barrier, eventually, free_port, mailbox, priv_dir, random_name, scope, start, start_link,
 };
-#[cfg(feature = "faults")]
+#[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Disk, FileLoss, PowerLoss};
-#[cfg(feature = "faults")]
+#[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
-#[cfg(feature = "test")]
+#[cfg(all(unix, feature = "test"))]
 pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
-#[cfg(feature = "faults")]
+#[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{history, nemesis};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]
 pub use peer_macros::__suite;
+#[cfg(unix)]
 pub use peer_macros::remote;
 #[doc(hidden)]
 pub use peer_macros::{__ct_peer, __ct_peer_name};
@@ -122,6 +130,7 @@ pub use peer_macros::{
 
 /// The items that generated code uses. Not public API: they change without notice.
 #[doc(hidden)]
+#[cfg(unix)]
 pub use peer_runtime::private as __private;
 
 /// The items that most tests need: `use peer::prelude::*;`.
@@ -131,6 +140,7 @@ pub use peer_runtime::private as __private;
 /// let options = StartOptions::new().connection(Connection::Tcp(0)).peer_down(PeerDown::Crash);
 /// # drop(options);
 /// ```
+#[cfg(unix)]
 pub mod prelude {
     pub use crate::{
         Connection, Host, Input, Nodes, Peer, PeerDown, PeerState, Ready, Reason, Shutdown, Signal, StartOptions,

@@ -451,3 +451,11 @@ pub fn __ct_peer_name(input: TokenStream) -> TokenStream {
 pub fn __suite(arguments: TokenStream) -> TokenStream {
     peer_group::expand_suite(arguments.into()).into()
 }
+
+/// `#[remote]` on Windows, where no test calls the function.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn __inert_remote(_: TokenStream, item: TokenStream) -> TokenStream {
+    let item = proc_macro2::TokenStream::from(item);
+    quote::quote!(#[allow(dead_code)] #item).into()
+}

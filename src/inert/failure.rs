@@ -1,0 +1,23 @@
+//! The result of a remote function.
+
+use std::error::Error;
+use std::fmt;
+
+/// A result to which `?` converts every error.
+pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
+
+/// Any error.
+#[derive(Debug)]
+pub struct Failure(Box<dyn Error + Send + Sync>);
+
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
