@@ -141,7 +141,7 @@ pub(crate) async fn fleet(size: usize) -> Outcome<[f64; 3]> {
 }
 
 /// Returns the resident memory of a peer in bytes, a second after a small call and `large` calls of 1 MiB.
-// busy: the node is idle.
+#[expect(clippy::disallowed_methods, reason = "the idle time is what is measured")]
 pub(crate) async fn idle_memory(large: usize) -> Outcome<f64> {
     let peer = start(Connection::StandardIo).await?;
     peer.call(echo, (ByteBuf::from([7; 32]),)).await?;

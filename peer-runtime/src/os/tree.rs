@@ -3,7 +3,8 @@
 mod kill;
 mod member;
 mod search;
-#[cfg(all(test, linux_backend))]
+#[cfg(test)]
+#[cfg(linux_backend)]
 mod tests;
 
 pub(crate) use kill::{KEEPER, LeakedProcess, SubtreeKill};
