@@ -29,6 +29,8 @@ fn before_main(start: &os::Start) {
         keeper::serve(start);
     }
     host::serve_if_asked(&args);
+    #[cfg(any(hosts, feature = "erlang"))]
+    crate::process::launch::proxy_shell::serve_if_asked(&args);
     net::serve_if_asked(&args);
     node::erlang::offer_functions();
     // Registered first, so they run last, the second one before the first.

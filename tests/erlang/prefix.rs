@@ -6,7 +6,8 @@ use std::fs;
 use peer::erlang::{self, Atom, Erlang, Term};
 use peer::prelude::*;
 use support::installed::installed;
-use support::{DEADLINE, command, run, says, until};
+use support::sshd::Sshd;
+use support::{DEADLINE, Folder, command, run, says, until};
 
 use crate::peers::missing;
 use crate::sockets::listeners;
@@ -57,6 +58,19 @@ async fn erl_runs_behind_ssh() -> peer::Result {
         &["only standard I/O"],
     );
     Ok(())
+}
+
+#[peer_test]
+async fn a_jump_host_offers_no_connection_that_ends_with_the_node() -> peer::Result {
+    let (erl, bastion, db) = (installed("erl", "erlang-base"), Sshd::start()?, Sshd::start()?);
+    let (sockets, config) = (Folder::new(), peer::priv_dir()?.join("ssh_config"));
+    let shared = format!("ControlMaster auto\nControlPersist 10\nControlPath {}\n", sockets.path("%n").display());
+    fs::write(&config, format!("{shared}{}{}ProxyJump bastion\n", bastion.entry("bastion"), db.entry("db")))?;
+    let ssh = ("ssh", ["-F", config.to_str().unwrap(), "db", erl.to_str().unwrap()]);
+    let node = ct_peer!({ erlang: Erlang::new(), exec: ssh }).await?;
+    assert_eq!(node.eval::<u8>("1 + 1").await?, 2);
+    assert_eq!(fs::read_dir(sockets.path(""))?.count(), 0);
+    Ok(node.stop().await?)
 }
 
 /// The name of an empty image, and of a network without a way out.

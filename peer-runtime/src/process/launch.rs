@@ -10,11 +10,11 @@ pub(crate) mod erlang;
 mod host;
 mod placement;
 mod program;
+#[cfg(any(hosts, feature = "erlang"))]
+pub(crate) mod proxy_shell;
 
 #[cfg(hosts)]
-pub(crate) use host::{
-    Executable, NEEDS, NOT_REMOVED, become_shell_if_asked, connector, sets_directory, sets_variable,
-};
+pub(crate) use host::{Executable, NEEDS, NOT_REMOVED, connector, sets_directory, sets_variable};
 pub(crate) use placement::{PLACEMENT, is_placed, place};
 #[cfg(feature = "test")]
 pub(crate) use placement::{machines, problem};

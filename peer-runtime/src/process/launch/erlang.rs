@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::program::program_of;
+use super::proxy_shell;
 use crate::api::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
 use crate::diag::error::Error;
 use crate::distribution::flags::{self, Flag};
@@ -43,6 +44,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
     }
+    let (mut env, current_dir) = (options.env.clone(), options.current_dir.clone());
     if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
         if options.post_process_args.is_none() {
             // `ssh` joins its arguments for a shell.
@@ -50,9 +52,9 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
         }
         // A connection that others share would end with this peer.
         args.insert(0, "-oControlMaster=no".into());
+        env.extend(proxy_shell::variables());
     }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
-    let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
     Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 

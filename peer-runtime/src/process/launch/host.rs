@@ -10,11 +10,9 @@ use rand::rngs::SysRng;
 
 mod container;
 mod flags;
-mod proxy_shell;
 mod slurm;
 
-pub(crate) use proxy_shell::become_shell_if_asked;
-
+use super::proxy_shell;
 use crate::api::ip;
 use crate::api::options::{EnvValue, Host, Launcher};
 use crate::os::loader::{EXECUTABLE, PORTABLE};

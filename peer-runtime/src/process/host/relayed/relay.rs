@@ -85,10 +85,7 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
             Err(client::replace(own, &[RELAY.into()], &[(LIBRARY_PATH, &path)]))
         }
         [_, flag] if flag == PROBE => Ok(()),
-        _ => match launch::become_shell_if_asked(args) {
-            Ok(()) => return,
-            failed => failed,
-        },
+        _ => return,
     };
     if let Err(error) = served {
         // Fails if standard error is closed.

@@ -5,11 +5,11 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, Write};
 use std::path::Path;
 
 use crate::api::options::EnvValue;
-use crate::os::{loader, processes};
+use crate::os::{self, loader, processes};
 use crate::process::client;
 
 const SHELL: &str = "SHELL";
@@ -27,8 +27,16 @@ pub(super) fn variables() -> Vec<(OsString, EnvValue)> {
     vec![(SHELL.into(), EnvValue::Set(own.into())), (USER_SHELL.into(), EnvValue::Set(shell))]
 }
 
-/// Executes the user's shell, if this process was started in its place. Returns the error of that.
-pub(crate) fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
+/// Executes the user's shell, if this process was started in its place.
+pub(crate) fn serve_if_asked(args: &[OsString]) {
+    if let Err(error) = become_shell_if_asked(args) {
+        // Fails if standard error is closed.
+        let _ = writeln!(io::stderr(), "peer: {error}");
+        os::exit_now(1);
+    }
+}
+
+fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
     let Some(shell) = env::var_os(USER_SHELL) else { return Ok(()) };
     let Some((_, args)) = args.split_first().filter(|(own, _)| env::var_os(SHELL).as_ref() == Some(own)) else {
         return Ok(());
