@@ -102,3 +102,29 @@ async fn without_a_target_directory_the_cache_is_private() -> peer::Result {
     run(&mut start(&folder, "moved", "toy", "v1")).failed().says(&["is not a private directory", "XDG_CACHE_HOME"]);
     Ok(())
 }
+
+#[peer_test(timetrap = "3m")]
+async fn an_unreachable_submodule_that_the_build_does_not_need_is_left_out() -> peer::Result {
+    let folder = prepare("moved")?;
+    let script = r#"git config --file .gitmodules submodule.private.path private
+        git config --file .gitmodules submodule.private.url ../missing
+        git update-index --add --cacheinfo "160000,$(git rev-parse v1),private" .gitmodules
+        git -c user.name=toy -c user.email=toy@localhost commit --message private
+        git tag v3"#;
+    run(command("sh").args(["-ec", script]).current_dir(folder.path("toy"))).passed();
+    run(&mut start(&folder, "moved", "toy", "v3")).says(&["built v3 two sibling"]);
+    Ok(())
+}
+
+#[peer_test(timetrap = "3m")]
+async fn a_safe_directory_of_another_user_is_built() -> peer::Result {
+    if !rustix::process::geteuid().is_root() {
+        skip("only root can give a repository to another user");
+    }
+    let folder = prepare("moved")?;
+    let (toy, config) = (folder.path("toy").canonicalize()?, folder.path("gitconfig"));
+    run(command("chown").args(["-R", "1:1"]).arg(&toy)).passed();
+    std::fs::write(&config, format!("[safe]\ndirectory = {0}\ndirectory = {0}/schema\n", toy.display()))?;
+    run(start(&folder, "moved", "toy", "v1").env("GIT_CONFIG_GLOBAL", config)).says(&["built v1 one sibling"]);
+    Ok(())
+}

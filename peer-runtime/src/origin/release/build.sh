@@ -52,18 +52,22 @@ check_out() (
     # Makes a partial clone fetch the files.
     git archive "$2" >/dev/null
     objects=$(realpath "$(git rev-parse --git-path objects)")
-    git clone --quiet --shared --no-checkout --template= --origin origin . "$3"
-    # `--shared` has no effect for a shallow clone.
+    # `git clone` refuses the repository of another user, even if `safe.directory` names its work tree.
+    git init --quiet --template= --object-format="$(git rev-parse --show-object-format)" "$3"
     printf '%s\n' "$objects" >"$3/.git/objects/info/alternates"
+    shallow=$(git rev-parse --git-path shallow)
+    test ! -f "$shallow" || cp "$shallow" "$3/.git/shallow"
+    git for-each-ref --format='create %(refname) %(objectname)' refs/tags | git -C "$3" update-ref --stdin
     # Relative URLs of submodules start there.
-    if url=$(git remote get-url origin 2>/dev/null); then git -C "$3" remote set-url origin "$url"; fi
+    git -C "$3" remote add origin "$(git remote get-url origin 2>/dev/null || pwd)"
     cd "$3"
     git -c core.hooksPath=/dev/null checkout --quiet --detach "$2"
     git -c core.quotePath=false ls-files --stage | grep ^160000 | while read -r _ pinned _ path; do
         if test -e "$1/$path/.git" && git -C "$1/$path" cat-file -e "$pinned" 2>/dev/null; then
             check_out "$1/$path" "$pinned" "$3/$path"
         else
-            git submodule --quiet update --init --recursive -- "$path"
+            # The program may not need it.
+            git submodule --quiet update --init --recursive -- "$path" || echo "cannot fetch the submodule \`$path\`"
         fi </dev/null
     done
 )
