@@ -57,7 +57,9 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         arguments.0.iter().partition(|argument| START_OPTIONS.contains(&argument.example));
     let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, arguments, errors)).collect();
     let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
-    for option in options {
+    // Without a `crashes` of its own, a node with `peer_down` would ignore that of the test.
+    let has_peer_down = options.iter().any(|option| option.name == "peer_down");
+    for option in options.into_iter().chain(others.into_iter().filter(|it| has_peer_down && it.name == "crashes")) {
         match parse2(option.value.clone()) {
             Ok(Expr::Closure(closure)) => of_member.extend(start_option::for_member(&option.name, &closure, errors)),
             Ok(value) => common.extend(start_option::call(&option.name, &value)),

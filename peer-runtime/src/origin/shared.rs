@@ -15,7 +15,7 @@ use super::output::{LineReader, Output, Source};
 use super::pending_calls::{CallAnswer, PendingCalls};
 use super::status::Status;
 use super::timeline::{ActivityKind, History};
-use crate::api::options::{Crashes, Shutdown, StartOptions};
+use crate::api::options::{Crashes, PeerDown, Shutdown, StartOptions};
 use crate::api::owner::{Owner, PeerEvent};
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::{Error, ErrorKind};
@@ -247,7 +247,8 @@ impl PeerShared {
             None => self.explanation(&exit.reason),
         };
         (exit.at, exit.was_stopping, exit.policy) = (at, true, self.options.crashes);
-        if self.options.peer_down.is_some() && !matches!(self.options.shutdown, Shutdown::Graceful(_)) {
+        let tolerates_exits = matches!(self.options.peer_down, Some(PeerDown::Stop | PeerDown::Continue));
+        if tolerates_exits && !matches!(self.options.shutdown, Shutdown::Graceful(_)) {
             exit.policy.get_or_insert(Crashes::Ignore);
         }
         if self.is_tool() && self.is_read.load(Ordering::Acquire) && matches!(exit.reason, Reason::Exited(_)) {

@@ -55,6 +55,20 @@ async fn driven_strict() -> peer::Result {
 
 #[peer_test]
 #[ignore = "run by the other tests"]
+async fn driven_linked() -> peer::Result {
+    provoke(StartOptions::new().peer_down(PeerDown::Crash)).await
+}
+
+#[peer_test(nodes = 1, peer_down = "continue", crashes = "fail")]
+#[ignore = "run by the other tests"]
+async fn driven_attribute(nodes: Nodes) -> peer::Result {
+    let process = format!("/proc/{}", nodes[0].os_pid().unwrap());
+    nodes[0].cast(perform, (variable("STEPS"),));
+    Ok(eventually(Duration::from_secs(30), || async { !std::fs::exists(&process).unwrap() }).await?)
+}
+
+#[peer_test]
+#[ignore = "run by the other tests"]
 async fn driven_lenient() -> peer::Result {
     provoke(StartOptions::new().crashes(Crashes::Report)).await
 }
@@ -144,6 +158,7 @@ async fn a_server_that_closes_its_control_connection_is_named() {
 #[peer_test(timetrap = "30m")]
 async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
     check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
+    check("driven_linked", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
 }
 
 #[peer_test(timetrap = "30m")]
@@ -180,6 +195,7 @@ async fn programs_and_boots_have_a_line() {
 async fn a_node_overrides_the_crash_policy_of_its_test() {
     assert!(peer::start(StartOptions::new().crashes(Crashes::Fail)).await.unwrap_err().is_bad_option());
     check("driven_strict", &[("STEPS", "exit")], false, &["exit status 3"]);
+    check("driven_attribute", &[("STEPS", "exit")], false, &["exit status 3"]);
     check("driven_lenient", &[("STEPS", "exit")], true, &["exit status 3"]);
     check("driven_unnoticed", &[("STEPS", "redirect")], true, &["1 passed"]);
 }
