@@ -1,5 +1,7 @@
 //! Without the feature `stacks`, nothing is known.
 
+use std::time::Instant;
+
 use super::view::{Functions, Hang, NodeStacks};
 use crate::os::crash_notice::CrashNotice;
 
@@ -23,7 +25,7 @@ impl Stacks {
         true
     }
 
-    pub(crate) fn inspect(&self, _: bool) {}
+    pub(crate) fn inspect(&self, _: Instant, _: bool) {}
 
     pub(crate) fn hang(&self, _: &str) -> Hang {
         Hang::default()

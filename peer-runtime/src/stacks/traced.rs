@@ -24,7 +24,7 @@ mod unwind;
 mod waits;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use names::Lines;
 pub(crate) use sample::Sample;
@@ -66,8 +66,8 @@ impl Stacks {
     }
 
     /// Reads the tasks of the nodes, which must still run, and ranks them with the threads. An interrupt leaves less time.
-    pub(crate) fn inspect(&self, is_interrupted: bool) {
-        self.0.inspect(if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN });
+    pub(crate) fn inspect(&self, failed_at: Instant, is_interrupted: bool) {
+        self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN });
     }
 
     /// What may keep the nodes from answering. `failure` is the failure of the test.

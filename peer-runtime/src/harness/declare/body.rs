@@ -26,7 +26,7 @@ pub enum BodyError {
     /// An error of this crate, returned without a `?` in the test itself.
     Error(Error),
     /// The `Debug` text of any other error.
-    Other(String),
+    Other(String, SystemTime),
 }
 
 /// The result of a body that did not panic.
@@ -68,7 +68,14 @@ impl BodyError {
                 at: failure.at(),
             };
         }
-        any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}")), Self::Error)
+        // Before the text: `anyhow` takes up to a second to resolve its backtrace.
+        let at = SystemTime::now();
+        any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
+    }
+
+    /// An error that happens now.
+    pub(crate) fn other(text: String) -> Self {
+        Self::Other(text, SystemTime::now())
     }
 
     /// The error of this crate that it contains, if any.
@@ -76,7 +83,7 @@ impl BodyError {
         match self {
             Self::Failed { error, .. } => error.as_ref(),
             Self::Error(error) => Some(error),
-            Self::Other(_) => None,
+            Self::Other(..) => None,
         }
     }
 }

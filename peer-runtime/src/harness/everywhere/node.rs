@@ -176,7 +176,7 @@ fn returned(error: BodyError) -> RankError {
     let (text, place, at) = match error {
         BodyError::Failed { text, location, at, .. } => (text, Some(location), at),
         BodyError::Error(error) => (error.to_string(), None, SystemTime::now()),
-        BodyError::Other(text) => (text, None, SystemTime::now()),
+        BodyError::Other(text, at) => (text, None, at),
     };
     RankError::Failed { text, place, infrastructure, at }
 }

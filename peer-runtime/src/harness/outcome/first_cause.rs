@@ -7,7 +7,6 @@ use super::node_panics::unwound;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::diag::reason::Reason;
-use crate::harness::declare::BodyError;
 use crate::scope::{Line, PrintedPanic, Scope};
 use crate::stacks::{Hang, Suspect};
 use crate::util::setting;
@@ -30,19 +29,6 @@ pub(crate) struct FirstCause {
     pub(crate) what: String,
     /// The time from then until the test failed. `None` for a node that still hangs.
     pub(crate) before: Option<Duration>,
-}
-
-impl Problem {
-    /// When it happened: at the panic, or at the `?` that returned the error. If that is unknown, now.
-    pub(crate) fn at(&self) -> Instant {
-        let at = match self.innermost() {
-            Self::Panicked(panic) => panic.at,
-            Self::Returned(BodyError::Failed { at, .. }) => Some(*at),
-            _ => None,
-        };
-        let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
-        Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
-    }
 }
 
 impl FirstCause {

@@ -50,7 +50,7 @@ impl Peers {
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, problem.is_timeout(), deadline);
         let left = deadline.left();
-        peers.stacks.inspect(matches!(problem, Problem::Interrupted));
+        peers.stacks.inspect(problem.at(), matches!(problem, Problem::Interrupted));
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
     }
 
@@ -63,7 +63,7 @@ impl Peers {
     /// Like [`of`](Self::of), with the stacks and, if wanted, the places of async functions.
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
-        peers.stacks.inspect(false);
+        peers.stacks.inspect(Instant::now(), false);
         peers
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use super::rank_failure::RankFailure;
 use crate::api::unexpected_exit::UnexpectedExit;
@@ -91,6 +91,17 @@ impl Problem {
         }
     }
 
+    /// When it happened: at the panic, or at the `?` that returned the error. If that is unknown, now.
+    pub(crate) fn at(&self) -> Instant {
+        let at = match self.innermost() {
+            Self::Panicked(panic) => panic.at,
+            Self::Returned(BodyError::Failed { at, .. } | BodyError::Other(_, at)) => Some(*at),
+            _ => None,
+        };
+        let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
+        Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
+    }
+
     /// Whether the run stopped waiting before the body ended.
     pub(crate) fn is_abandoned(&self) -> bool {
         matches!(self.innermost(), Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted)
@@ -104,7 +115,7 @@ impl Problem {
             Self::Returned(error) => {
                 error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
             }
-            Self::Panicked(_) => says_so(),
+            Self::Panicked(_) | Self::Rank(_) => says_so(),
             _ => false,
         }
     }
@@ -164,7 +175,7 @@ impl fmt::Display for Problem {
             // The report shows the output of all nodes elsewhere.
             Self::Returned(error) => match (error.error(), error) {
                 (Some(error), _) => write!(f, "{}", error.clone().without_output()),
-                (None, BodyError::Failed { text, .. } | BodyError::Other(text)) => f.write_str(text),
+                (None, BodyError::Failed { text, .. } | BodyError::Other(text, _)) => f.write_str(text),
                 (None, BodyError::Error(error)) => write!(f, "{error}"),
             },
             Self::Rank(failure) => write!(f, "{} {}", failure.subject(), failure.reason()),
@@ -207,8 +218,18 @@ fn mentions_timeout(text: &str) -> bool {
     };
     text.lines().filter(|line| !is_value(line)).any(|line| {
         let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
-        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && !line[at + words.len()..].starts_with('_'))
+        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && completes(words, &line[at + words.len()..]))
     })
+}
+
+/// Whether `words` mean a time-out if `rest` follows them.
+fn completes(words: &str, rest: &str) -> bool {
+    let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    match words {
+        " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
+        " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
+        _ => !rest.starts_with('_'),
+    }
 }
 
 #[cfg(test)]
@@ -221,6 +242,12 @@ mod tests {
             ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
         {
             assert!(mentions_timeout(text), "{text}");
+        }
+        for text in ["no leader within 1.5 s", "no leader within 200ms", "it did not answer in time."] {
+            assert!(mentions_timeout(text), "{text}");
+        }
+        for text in ["rows are not in timestamp order", "not within range", "not within 5 % of the mean"] {
+            assert!(!mentions_timeout(text), "{text}");
         }
         for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
             assert!(!mentions_timeout(text), "{text}");

@@ -63,7 +63,7 @@ pub(super) fn of_exit(why: &str) {
     for running in running::attempts() {
         let scope = &running.scope;
         let mut outcome = AttemptOutcome {
-            problem: Some(Problem::Returned(BodyError::Other(why.to_owned()))),
+            problem: Some(Problem::Returned(BodyError::other(why.to_owned()))),
             took: running.since.elapsed(),
             peers: Peers::of(scope),
             output: scope.output(scope.outer(), false),

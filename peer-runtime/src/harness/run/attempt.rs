@@ -77,7 +77,7 @@ pub(super) fn run(
         problem = problem.map(|problem| problem.in_init(init.path()));
     }
     let outcome = AttemptOutcome { problem, took, peers: worker.take_peers(), ..AttemptOutcome::default() };
-    let mut teardown = Teardown { test, around, worker, outcome, abandoned: Vec::new() };
+    let mut teardown = Teardown { test, around, worker, outcome, failed_at, abandoned: Vec::new() };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
@@ -85,6 +85,7 @@ pub(super) fn run(
     judge_network(test, &mut teardown.outcome, &scope, sink);
     let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
     teardown.worker.end_scope(why);
+    let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     judge_crashes(test, &mut outcome, &scope, sink);
     judge_leaks(test, &mut outcome, &scope, sink);
@@ -166,6 +167,8 @@ struct Teardown<'a> {
     around: &'a Surroundings,
     worker: Worker,
     outcome: AttemptOutcome,
+    /// When the body failed, or else a hook after it.
+    failed_at: Option<Instant>,
     /// The abandoned hooks that may still block a thread, each with its worker.
     abandoned: Vec<(String, Worker)>,
 }
@@ -234,6 +237,7 @@ impl Teardown<'_> {
     fn fail(&mut self, hook: String, problem: Problem) {
         let after_skip = self.outcome.problem.as_ref().is_some_and(Problem::is_skip);
         if after_skip || self.passes() {
+            self.failed_at = Some(problem.at());
             self.outcome.problem = Some(Problem::End { hook, after_skip, problem: Box::new(problem) });
         } else {
             self.worker.scope().panics().remove(problem.recorded_panic());

@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_skip_does_not_hide_a_failure() {
-        let failed = || Problem::Returned(BodyError::Other("no quorum".to_owned()));
+        let failed = || Problem::Returned(BodyError::other("no quorum".to_owned()));
         let init = |problem| Problem::Init { hook: "init_per_testcase".to_owned(), problem: Box::new(problem) };
         let skip = || Some(Problem::Skipped("not here".to_owned()));
         assert_eq!(verdict([Some(failed()), None]), Verdict::Flaky { attempt: 2 });

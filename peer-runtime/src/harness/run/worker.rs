@@ -223,7 +223,7 @@ impl Worker {
             // A skip in cleanup leaves out no test.
             Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
                 self.scope.panics().take_skip();
-                Err(Problem::Returned(BodyError::Other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
+                Err(Problem::Returned(BodyError::other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
             }
             result => result,
         }
@@ -386,7 +386,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                     })
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
-                if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(_))) = &result {
+                if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
                     // This error did not pass through a `?` of `peer::Result`, which would have settled the scope.
                     scope::settle(scope);
                 }

@@ -254,8 +254,10 @@ impl Inspection {
     /// holder. It is on the stacks of the threads that wait for it, too.
     fn find_holders(&mut self, users: &[&Thread]) {
         let mut awaited: BTreeSet<u64> = self.actors.iter().filter_map(|actor| actor.wait()?.resource).collect();
-        for resource in self.actors.iter().flat_map(Actor::resources) {
-            awaited.remove(&resource);
+        for actor in &self.actors {
+            // A task may still have the bytes of a guard that it has dropped before it waits for the same lock.
+            let own = actor.wait().and_then(|wait| wait.resource);
+            actor.resources().filter(|resource| Some(*resource) != own).for_each(|held| _ = awaited.remove(&held));
         }
         // A thread in `block_on` has many stale words.
         let may_hold = |actor: &Actor| actor.is_in_runtime || !actor.is_in_block_on();

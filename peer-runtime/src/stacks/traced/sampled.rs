@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::OnceLock;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::evidence::{self, Ranked};
 use super::inspect::Inspection;
@@ -44,9 +44,9 @@ impl Sampled {
     }
 
     /// Inspects the nodes side by side. They must still run.
-    pub(super) fn inspect(&self, budget: Duration) {
+    pub(super) fn inspect(&self, failed_at: Instant, budget: Duration) {
         // These expire soon.
-        let copies: Vec<_> = self.nodes.iter().map(|node| unanswered::copy_of(node.pid?)).collect();
+        let copies: Vec<_> = self.nodes.iter().map(|node| unanswered::copy_of(node.pid?, failed_at)).collect();
         let all: Vec<Inspection> = thread::scope(|scope| {
             let started = self.nodes.iter().zip(self.threads()).zip(&copies).map(|((node, (_, threads)), copy)| {
                 let inspect = move || Inspection::of((&node.sample, node.pid), threads, copy.as_ref(), budget);

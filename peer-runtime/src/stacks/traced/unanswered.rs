@@ -20,6 +20,9 @@ use crate::util::timeouts::Deadline;
 /// How long a request of a test is unanswered before the memory of its server is copied.
 const UNANSWERED: Duration = Duration::from_millis(300);
 
+/// How long a copy is kept after it has expired. A test that failed before may still be resolving its backtrace.
+const KEPT: Duration = Duration::from_secs(5);
+
 /// The most memory that is copied of one node, in bytes.
 const LIMIT: u64 = 64 << 20;
 
@@ -47,6 +50,8 @@ struct NodeCopy {
     reason: Silence,
     /// When that connection was last seen to be silent.
     seen: Instant,
+    /// From then on, a failure has nothing to do with that silence.
+    expired: Option<Instant>,
 }
 
 static WATCHES: Mutex<Vec<Weak<Mutex<Copies>>>> = Mutex::new(Vec::new());
@@ -104,11 +109,14 @@ impl Copies {
             {
                 self.nodes.retain(|copy| copy.pid != pid);
                 let memory = copied(pid).map_or(Earlier::TooLarge, Earlier::Once);
-                self.nodes.push(NodeCopy { pid, memory, reason, seen: Instant::now() });
+                self.nodes.push(NodeCopy { pid, memory, reason, seen: Instant::now(), expired: None });
             }
         }
         self.nodes.iter_mut().filter(|copy| silent.contains(&copy.reason)).for_each(|copy| copy.seen = Instant::now());
-        self.nodes.retain(|copy| copy.seen.elapsed() < UNANSWERED * 2);
+        for copy in self.nodes.iter_mut().filter(|copy| copy.seen.elapsed() >= UNANSWERED * 2) {
+            copy.expired.get_or_insert_with(Instant::now);
+        }
+        self.nodes.retain(|copy| copy.expired.is_none_or(|at| at.elapsed() < KEPT));
         self.silent = silent;
     }
 }
@@ -117,8 +125,9 @@ fn cancels_requests(pid: u32) -> bool {
     Inspected(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
 }
 
-/// The memory of a node while a connection to it was silent, if that silence lasted until a moment ago.
-pub(super) fn copy_of(pid: u32) -> Option<Earlier> {
+/// The memory of a node while a connection to it was silent, if that silence lasted until a moment before `failed_at`.
+pub(super) fn copy_of(pid: u32, failed_at: Instant) -> Option<Earlier> {
+    let is_it = |copy: &&NodeCopy| copy.pid == pid && copy.expired.is_none_or(|at| failed_at < at);
     let watches: Vec<_> = WATCHES.lock().iter().filter_map(Weak::upgrade).collect();
-    watches.iter().find_map(|it| it.lock().nodes.iter().find(|copy| copy.pid == pid).map(|copy| copy.memory.clone()))
+    watches.iter().find_map(|it| it.lock().nodes.iter().find(is_it).map(|copy| copy.memory.clone()))
 }

@@ -23,7 +23,6 @@ use crate::os;
 use crate::os::loader::{self, LIBRARY_PATH, PORTABLE};
 use crate::os::secure_dir;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned};
-use crate::process::launch;
 use crate::protocol::link::reader::Reader;
 use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{Exit, ProcessEvent, ProcessRequest};

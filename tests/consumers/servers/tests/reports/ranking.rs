@@ -167,3 +167,71 @@ async fn hang_after_a_tool() -> peer::Result {
 }
 
 case!(a_finished_tool_is_no_cause, hang_after_a_tool(), |report: Report| report.blames("semaphore", "leaked_permit"));
+
+async fn fails_late() -> peer::Result {
+    /// Takes as long as the backtrace of a panic can.
+    struct Slow;
+    impl Drop for Slow {
+        fn drop(&mut self) {
+            std::thread::park_timeout(Duration::from_millis(1500));
+        }
+    }
+    let (port, _slow) = (Server::Shop.start("forgotten_notify").await?, Slow);
+    Server::Shop.request(port, "reserve", IMPATIENT).await.unwrap();
+    Ok(())
+}
+
+case!(a_cancelled_request_outlasts_a_slow_unwinding, fails_late(), |report: Report| {
+    report.blames("`Notified`", "forgotten_notify");
+});
+
+#[remote]
+async fn write_behind_a_thread() {
+    static ROWS: tokio::sync::RwLock<u64> = tokio::sync::RwLock::const_new(0);
+    let (locked, is_locked) = tokio::sync::oneshot::channel();
+    std::thread::spawn(|| {
+        let _rows = ROWS.blocking_read();
+        locked.send(()).unwrap();
+        loop {
+            std::hint::spin_loop();
+        }
+    });
+    is_locked.await.unwrap();
+    tokio::spawn(async {
+        let rows = ROWS.read().await;
+        let count = *rows;
+        drop(rows);
+        *ROWS.write().await = count + 1;
+    });
+}
+
+async fn time_out_behind_a_thread() -> peer::Result {
+    ct_peer!().await?;
+    ct_peer!().await?.call(write_behind_a_thread, ()).await?;
+    Ok(tokio::time::timeout(IMPATIENT, std::future::pending()).await?)
+}
+
+case!(a_dropped_guard_is_no_deadlock, time_out_behind_a_thread(), |report: Report| {
+    assert!(report.first_block().contains("spins") && !report.first_block().contains("deadlock"));
+});
+
+#[peer_group]
+mod a_failed_end_hook_has_a_cause {
+    use super::*;
+
+    #[end_per_testcase]
+    async fn check_health() -> peer::Result {
+        ct_peer!().await?;
+        ct_peer!().await?.call(lock_twice_in_a_task, ()).await?;
+        Ok(tokio::time::timeout(IMPATIENT, std::future::pending()).await?)
+    }
+
+    #[peer_test]
+    #[ignore = "fails; run by `an_end_hook_shows_a_deadlock`"]
+    async fn run() {}
+}
+
+#[test]
+fn an_end_hook_shows_a_deadlock() {
+    Report::of(concat!(module_path!(), "::a_failed_end_hook_has_a_cause")).blames("has a deadlock", "lock_twice_in_a_task");
+}
