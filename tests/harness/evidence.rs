@@ -30,6 +30,7 @@ fn files_are_kept_as_they_were_at_the_failure() {
         ("tls.pem", "secret"),
         ("admin.sock", "socket"),
         ("link", "a link"),
+        ("/data", "outside `priv_dir()`"),
     ] {
         says(&file(name)["note"], &[why]);
     }

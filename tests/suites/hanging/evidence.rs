@@ -20,6 +20,7 @@ fn write_files(outside: PathBuf) {
     std::os::unix::fs::symlink(&outside, "link").unwrap();
     std::os::unix::net::UnixListener::bind("admin.sock").unwrap();
     fs::write(outside.join("named.log"), "named").unwrap();
+    fs::create_dir(outside.join("data")).unwrap();
     fs::write(".env", "TOKEN=1").unwrap();
     fs::write("tls.pem", "-----BEGIN PRIVATE KEY-----").unwrap();
     let mut open = fs::File::create(outside.join("open.log")).unwrap();
@@ -33,7 +34,7 @@ fn write_files(outside: PathBuf) {
 async fn leaves_files() -> peer::Result {
     let outside = PathBuf::from(std::env::var("OUTSIDE")?);
     fs::write(outside.join("input"), "only read")?;
-    let args = [format!("--log={}/named.log", outside.display()), format!("{}/input", outside.display())];
+    let args = ["--log=@/named.log", "@/input", "--dir=@/data"].map(|arg| arg.replace('@', &outside.to_string_lossy()));
     let shutdown = Shutdown::Graceful(std::time::Duration::from_secs(30));
     let node = ct_peer!({ own_dir: true, shutdown: shutdown, args: args }).await?;
     node.call(write_files, (outside,)).await?;

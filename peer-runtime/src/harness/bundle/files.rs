@@ -1,6 +1,6 @@
 //! Copies the logs and the data of nodes when an attempt fails, before cleanup changes them.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -84,7 +84,14 @@ impl Files {
     pub(crate) fn copy(own: Option<PathBuf>, groups: impl Iterator<Item = PathBuf>, nodes: &[Footprint]) -> Self {
         let mut files = Self::default();
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
-        let mut found = files.walk(own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect());
+        let folders: VecDeque<_> = own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect();
+        let roots: Vec<PathBuf> = folders.iter().filter_map(|(folder, _)| folder.canonicalize().ok()).collect();
+        let mut found = files.walk(folders);
+        let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
+        for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
+            // It may be `HOME` or `/tmp`, with the files of others.
+            files.leave_out(directory, 0, "a directory outside `priv_dir()`; of its files, only open ones are copied");
+        }
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
         let deadline = Deadline::after(COPY_FILES);
         for node in nodes {
@@ -283,6 +290,13 @@ fn is_secret(path: &Path) -> bool {
 
 fn identity(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
+}
+
+/// The directories of this machine that the options of a node name, if their entries have changed since it started.
+fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
+    let has_changed = |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.since);
+    let named = node.named.iter().filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
+    named.filter_map(|path| path.canonicalize().ok())
 }
 
 /// The files that a node has open for writing, or that its options name, if they have changed since it started.
