@@ -52,6 +52,7 @@ async fn a_flood_is_reported_as_overload() {
 #[peer_test(timetrap = "10m")]
 async fn a_pass_notes_a_fault_without_traffic() {
     run(&mut suite("suite_network", &["passes_without_traffic"])).passed().says(&["`isolate: n1` met no traffic"]);
+    run(&mut suite("suite_network", &["idle_fault_of_a_group"])).passed().says(&["port 2830` met no traffic"]);
 }
 
 #[peer_test(timetrap = "10m")]

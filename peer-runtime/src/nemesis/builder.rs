@@ -188,7 +188,7 @@ impl<'a> Nemesis<'a> {
         } else if let Some(text) = &self.schedule {
             file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
         } else {
-            // The network draws its losses from the same seed.
+            // Unless the test has chosen a seed, one `PEER_SEED` repeats the schedule and the network's losses.
             let seed = settings::seed()?.or(self.seed).or_else(|| player.cluster.net.as_ref().map(Net::seed));
             let seed = seed.unwrap_or_else(|| UnwrapErr(SysRng).next_u32().into());
             let faults = self.faults.unwrap_or_else(|| default_faults(&player.cluster));

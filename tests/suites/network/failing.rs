@@ -43,6 +43,20 @@ async fn passes_without_traffic(nodes: Nodes, net: Net) -> peer::Result {
     Ok(net.heal().await?)
 }
 
+#[peer_group(network)]
+mod idle_fault_of_a_group {
+    use super::*;
+
+    #[init_per_group]
+    async fn cut(net: Net) -> peer::Result {
+        net.cut(&ct_peer!().await?, &ct_peer!().await?).port(2830).await?;
+        Ok(())
+    }
+
+    #[peer_test]
+    async fn passes() {}
+}
+
 #[remote]
 fn lock_twice() {
     static LOCK: Mutex<()> = Mutex::new(());

@@ -106,6 +106,10 @@ impl GroupScope {
     /// blocked, the report of the hook that `failed` says so, or else a note. Notes in `sink` name `owner`.
     pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
         let scope = self.scope().clone();
+        // The tests report a lost switch.
+        for note in scope.network().report(false).map(|report| report.notes).unwrap_or_default() {
+            sink.note(owner, Note::Problem(note));
+        }
         self.worker.end_scope("its group has finished");
         let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
         for leak in scope.leaks() {

@@ -43,7 +43,8 @@ pub struct Net {
 
 impl Net {
     /// Gives the current scope a network, which the peers that it starts from now on join. It is for programs, and for
-    /// tests that can do without a network.
+    /// tests that can do without a network. Child processes reach the nodes only if this thread, or a later one of its
+    /// threads, starts them. Others need [`forward`](Self::forward).
     ///
     /// # Errors
     /// `is_not_available` if this machine refuses networks; `is_bad_option` if the scope has one.

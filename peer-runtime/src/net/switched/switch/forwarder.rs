@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::capture::Capture;
 use super::frame::{self, Fragments, Headers, PACKET, Tcp};
-use super::link::Link;
+use super::link::{Link, Queues};
 use crate::net::switched::protocol::{Hits, Traffic};
 use crate::net::switched::rule::{Effect, Hosts, Rule};
 use crate::net::switched::subnet::Subnet;
@@ -76,21 +76,21 @@ impl Forwarder {
 
     fn forward(&mut self, pair: Pair, headers: Headers, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
         if self.rejects(pair.0, &headers, transmit) {
-            return self.record(pair, frame, Fate::Dropped("dropped: reset"), now);
+            return self.record(pair, frame, Fate::Dropped("dropped: reset"));
         }
-        let effect = self.effect(pair, &headers, |_| true);
-        let copies = self.link(pair, now).copies(&effect);
+        let (effect, queues) = self.effect(pair, &headers, |_| true);
+        let copies = self.link(pair).copies(&effect);
         if copies == 0 {
-            self.record(pair, frame, Fate::Dropped(if effect.is_cut { "dropped: cut" } else { "dropped: loss" }), now);
+            self.record(pair, frame, Fate::Dropped(if effect.is_cut { "dropped: cut" } else { "dropped: loss" }));
         }
         for _ in 0..copies {
-            match self.link(pair, now).arrival(&effect, frame.len() - PACKET, now) {
-                None => self.record(pair, frame, Fate::Dropped("dropped: rate"), now),
+            match self.link(pair).arrival(&effect, queues, frame.len() - PACKET, now) {
+                None => self.record(pair, frame, Fate::Dropped("dropped: rate")),
                 Some(at) if at <= now => {
                     self.release(now, transmit);
-                    self.deliver(pair, frame, now, transmit);
+                    self.deliver(pair, frame, transmit);
                 }
-                Some(_) if self.held_bytes > HELD_BYTES => self.record(pair, frame, Fate::Overload, now),
+                Some(_) if self.held_bytes > HELD_BYTES => self.record(pair, frame, Fate::Overload),
                 Some(at) => {
                     self.serial += 1;
                     self.held_bytes += frame.len() + HELD_OVERHEAD;
@@ -101,15 +101,15 @@ impl Forwarder {
     }
 
     /// What the `chosen` rules do to a frame. Counts it for them.
-    fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> Effect {
-        let mut effect = Effect::default();
-        for (rule, hits) in self.rules.values_mut() {
+    fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> (Effect, Queues) {
+        let (mut effect, mut queues) = (Effect::default(), Queues::default());
+        for (number, (rule, hits)) in &mut self.rules {
             if chosen(&rule.effect) && rule.meets(from, to, headers.ports()) {
                 *hits += 1;
-                effect = effect.and(rule.effect);
+                (effect, queues) = (effect.and(rule.effect), queues.and(*number, &rule.effect));
             }
         }
-        effect
+        (effect, queues)
     }
 
     /// When the next delayed frame arrives.
@@ -121,28 +121,28 @@ impl Forwarder {
     pub(crate) fn release(&mut self, now: Instant, transmit: Transmit<'_>) {
         while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
             let held = first.remove();
-            self.arrive(held, now, transmit);
+            self.arrive(held, transmit);
         }
     }
 
     /// Delivers a delayed frame, unless a later fault forbids that.
-    fn arrive(&mut self, Held { pair, headers, frame, .. }: Held, now: Instant, transmit: Transmit<'_>) {
+    fn arrive(&mut self, Held { pair, headers, frame, .. }: Held, transmit: Transmit<'_>) {
         self.held_bytes -= frame.len() + HELD_OVERHEAD;
-        if self.effect(pair, &headers, |effect| effect.is_cut).is_cut {
-            self.record(pair, &frame, Fate::Dropped("dropped: cut"), now);
+        if self.effect(pair, &headers, |effect| effect.is_cut).0.is_cut {
+            self.record(pair, &frame, Fate::Dropped("dropped: cut"));
         } else if self.rejects(pair.0, &headers, transmit) {
-            self.record(pair, &frame, Fate::Dropped("dropped: reset"), now);
+            self.record(pair, &frame, Fate::Dropped("dropped: reset"));
         } else {
-            self.deliver(pair, &frame, now, transmit);
+            self.deliver(pair, &frame, transmit);
         }
     }
 
-    fn deliver(&mut self, pair: Pair, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
-        self.record(pair, frame, if transmit(pair.1, frame) { Fate::Passed } else { Fate::Overload }, now);
+    fn deliver(&mut self, pair: Pair, frame: &[u8], transmit: Transmit<'_>) {
+        self.record(pair, frame, if transmit(pair.1, frame) { Fate::Passed } else { Fate::Overload });
     }
 
-    fn record(&mut self, pair: Pair, frame: &[u8], fate: Fate, now: Instant) {
-        let counts = &mut self.link(pair, now).counts;
+    fn record(&mut self, pair: Pair, frame: &[u8], fate: Fate) {
+        let counts = &mut self.link(pair).counts;
         let (count, comment) = match fate {
             Fate::Passed => (&mut counts.passed, None),
             Fate::Dropped(why) => (&mut counts.dropped, Some(why)),
@@ -152,8 +152,8 @@ impl Forwarder {
         self.capture.add(&frame[PACKET..], comment);
     }
 
-    fn link(&mut self, pair: Pair, now: Instant) -> &mut Link {
-        self.links.entry(pair).or_insert_with(|| Link::new(self.seed, pair, now))
+    fn link(&mut self, pair: Pair) -> &mut Link {
+        self.links.entry(pair).or_insert_with(|| Link::new(self.seed, pair))
     }
 
     /// Returns the number of the rule.
@@ -171,12 +171,12 @@ impl Forwarder {
         let mut cleared = BTreeSet::new();
         for ((mut at, number), held) in std::mem::take(&mut self.held) {
             if delaying.iter().any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports())) {
-                let effect = self.effect(held.pair, &held.headers, delays);
-                let link = self.link(held.pair, now);
+                let (effect, queues) = self.effect(held.pair, &held.headers, delays);
+                let link = self.link(held.pair);
                 if cleared.insert(held.pair) {
-                    link.clear(held.sent);
+                    link.clear();
                 }
-                at = link.arrival(&effect, held.frame.len() - PACKET, held.sent).unwrap_or(at);
+                at = link.arrival(&effect, queues, held.frame.len() - PACKET, held.sent).unwrap_or(at);
             }
             self.held.insert((at, number), held);
         }

@@ -1,5 +1,6 @@
 //! One direction between two hosts: decides whether and when a frame arrives.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rand::rngs::Xoshiro256PlusPlus;
@@ -14,20 +15,40 @@ const REORDERED: Duration = Duration::from_millis(10);
 const BUFFER_TIME: Duration = Duration::from_millis(200);
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// The numbers of the rules that have set these properties for a frame. Frames under other rules, such as those of
+/// another port, do not wait behind it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Queues {
+    rate: u64,
+    delay: u64,
+    jitter: u64,
+}
+
+impl Queues {
+    /// Adds a newer rule.
+    pub(super) fn and(self, number: u64, newer: &Effect) -> Self {
+        Self {
+            rate: newer.rate.map_or(self.rate, |_| number),
+            delay: newer.delay.map_or(self.delay, |_| number),
+            jitter: newer.jitter.map_or(self.jitter, |_| number),
+        }
+    }
+}
+
 pub(super) struct Link {
     pub(super) counts: Counts,
     /// Each link has its own, so that the traffic of other links does not change its choices.
     random: Xoshiro256PlusPlus,
-    /// Until when earlier frames use up its rate.
-    busy_until: Instant,
-    /// When the previous frame arrives. Jitter keeps the order.
-    last_arrival: Instant,
+    /// Until when earlier frames use up the rate of a rule.
+    busy_until: BTreeMap<u64, Instant>,
+    /// When the previous frame with this delay and jitter arrives. Jitter keeps the order.
+    last_arrival: BTreeMap<(u64, u64), Instant>,
 }
 
 impl Link {
-    pub(super) fn new(seed: u64, (from, to): (u8, u8), now: Instant) -> Self {
+    pub(super) fn new(seed: u64, (from, to): (u8, u8)) -> Self {
         let random = Xoshiro256PlusPlus::seed_from_u64(seed ^ u64::from(from) << 56 ^ u64::from(to) << 48);
-        Self { counts: Counts::default(), random, busy_until: now, last_arrival: now }
+        Self { counts: Counts::default(), random, busy_until: BTreeMap::new(), last_arrival: BTreeMap::new() }
     }
 
     /// How many copies of the next frame arrive.
@@ -36,22 +57,24 @@ impl Link {
     }
 
     /// When a packet of so many bytes arrives; `None` if it exceeds the rate.
-    pub(super) fn arrival(&mut self, effect: &Effect, bytes: usize, now: Instant) -> Option<Instant> {
+    pub(super) fn arrival(&mut self, effect: &Effect, queues: Queues, bytes: usize, now: Instant) -> Option<Instant> {
         let mut at = now;
         if let Some(rate) = effect.rate {
             let time_for = |bytes: usize| Duration::from_secs_f64(bytes as f64 / rate as f64);
-            if self.busy_until > now + BUFFER_TIME.max(time_for(BUFFER_BYTES)) {
+            let busy_until = self.busy_until.entry(queues.rate).or_insert(now);
+            if *busy_until > now + BUFFER_TIME.max(time_for(BUFFER_BYTES)) {
                 return None;
             }
-            self.busy_until = self.busy_until.max(now) + time_for(bytes);
-            at = self.busy_until;
+            *busy_until = now.max(*busy_until) + time_for(bytes);
+            at = *busy_until;
         }
         let delay = effect.delay.unwrap_or_default();
         at += match effect.jitter {
             Some(jitter) => {
                 let drawn = (delay + jitter.mul_f64(self.random.random_range(0.0..2.0))).saturating_sub(jitter);
-                self.last_arrival = self.last_arrival.max(at + drawn);
-                self.last_arrival - at
+                let last = self.last_arrival.entry((queues.delay, queues.jitter)).or_insert(at);
+                *last = (at + drawn).max(*last);
+                *last - at
             }
             None => delay,
         };
@@ -59,8 +82,9 @@ impl Link {
     }
 
     /// Forgets the frames that it was holding back.
-    pub(super) fn clear(&mut self, now: Instant) {
-        (self.busy_until, self.last_arrival) = (now, now);
+    pub(super) fn clear(&mut self) {
+        self.busy_until.clear();
+        self.last_arrival.clear();
     }
 
     fn happens(&mut self, share: Option<f64>) -> bool {

@@ -53,6 +53,8 @@ struct Switch {
     fabric: Fabric,
     forwarder: Forwarder,
     with_small_frames: Hosts,
+    /// The hosts that have sent a batch of UDP datagrams, which an older kernel cannot pass to a packet socket.
+    with_unreadable_batches: Hosts,
     /// The frames of each host that were lost before they were read.
     unread: BTreeMap<u8, u64>,
     buffer: Vec<u8>,
@@ -67,8 +69,8 @@ impl Switch {
         let line = |host| format!("{} {}\n", setup.subnet.ip(host), Endpoint::name_of(host));
         let fabric = Fabric::new(&NODES.chain([Endpoint::CLIENT]).map(line).collect::<String>(), frame::MAC)?;
         let (forwarder, buffer) = (Forwarder::new(setup.subnet, setup.seed), vec![0; frame::LONGEST]);
-        let mut switch =
-            Self { setup, fabric, forwarder, with_small_frames: Hosts::new(), unread: BTreeMap::new(), buffer };
+        let (with_small_frames, with_unreadable_batches, unread) = Default::default();
+        let mut switch = Self { setup, fabric, forwarder, with_small_frames, with_unreadable_batches, unread, buffer };
         switch.add_hosts([Endpoint::CLIENT]).map(|()| switch)
     }
 
@@ -95,6 +97,9 @@ impl Switch {
         let ready: Vec<u8> = hosts.iter().zip(&polls).filter(|(_, it)| is_ready(it)).map(|(host, _)| *host).collect();
         self.forwarder.release(Instant::now(), &mut transmit(&self.fabric));
         ready.into_iter().for_each(|host| self.read(host, BATCH));
+        if !self.with_unreadable_batches.is_subset(&self.with_small_frames) {
+            self.size_frames()?;
+        }
         Ok(has_request)
     }
 
@@ -104,7 +109,10 @@ impl Switch {
             match rustix::io::read(cable, &mut self.buffer[..]) {
                 Ok(length) => self.forwarder.receive(host, &self.buffer[..length], Instant::now(), &mut transmit),
                 Err(Errno::AGAIN) => return,
-                Err(_) => *self.unread.entry(host).or_default() += 1,
+                Err(errno) => {
+                    *self.unread.entry(host).or_default() += 1;
+                    self.with_unreadable_batches.extend((errno == Errno::INVAL).then_some(host));
+                }
             }
         }
     }
@@ -145,8 +153,8 @@ impl Switch {
     }
 
     fn size_frames(&mut self) -> io::Result<()> {
-        let needed: Hosts =
-            self.forwarder.hosts.iter().copied().filter(|it| self.forwarder.needs_small_frames(*it)).collect();
+        let needs = |host: &u8| self.forwarder.needs_small_frames(*host) || self.with_unreadable_batches.contains(host);
+        let needed: Hosts = self.forwarder.hosts.iter().copied().filter(needs).collect();
         for host in needed.symmetric_difference(&self.with_small_frames) {
             self.fabric.set_small_frames(*host, needed.contains(host))?;
         }

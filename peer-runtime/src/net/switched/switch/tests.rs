@@ -15,10 +15,19 @@ const SIZE: usize = 1000;
 
 /// Sends a packet every millisecond. Returns the number and the time of each arrival.
 fn run(seed: u64, effects: &[Effect], packets: u16) -> (Vec<(u16, Duration)>, Counts) {
+    run_with_ports(seed, effects.iter().map(|effect| (None, *effect)), packets)
+}
+
+/// The number of a packet is its port.
+fn run_with_ports(
+    seed: u64,
+    rules: impl IntoIterator<Item = (Option<u16>, Effect)>,
+    packets: u16,
+) -> (Vec<(u16, Duration)>, Counts) {
     let (mut forwarder, start, mut arrived) = (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
     forwarder.hosts = [1, 2].into();
-    for &effect in effects {
-        forwarder.inject(Rule { sides: vec![[1].into(), [2].into()], effect, ..Rule::default() });
+    for (port, effect) in rules {
+        forwarder.inject(Rule { sides: vec![[1].into(), [2].into()], port, effect, ..Rule::default() });
     }
     let mut unsent = (0..packets).map(|number| (number, start + MS * number.into())).peekable();
     while let Some(now) = unsent.peek().map(|(_, at)| *at).into_iter().chain(forwarder.next_arrival()).min() {
@@ -83,4 +92,14 @@ fn a_flood_behind_a_delay_is_bounded_and_counted_apart() {
     let (arrived, counts) = run(0, &[delay(MS * 100_000)], 40_000);
     assert!(arrived.len() * SIZE < HELD_BYTES);
     assert_eq!((counts.dropped, counts.overload as usize), (0, 40_000 - arrived.len()));
+}
+
+#[test]
+fn the_delay_or_rate_of_one_port_holds_back_no_other_port() {
+    let rate = |rate| Effect { rate: Some(rate), ..Effect::default() };
+    let jitter = Effect { jitter: Some(MS), ..Effect::default() };
+    for (all, slow) in [(jitter, delay(MS * 5000)), (rate(10_000_000), rate(200))] {
+        let (arrived, _) = run_with_ports(0, [(None, all), (Some(0), slow)], 3);
+        assert!(matches!(arrived[..], [(1, _), (2, second), (0, _)] if second < MS * 5), "{arrived:?}");
+    }
 }
