@@ -69,6 +69,22 @@ static void create_nameless(int flags) {
     replace();
 }
 
+static void map_outside(void) {
+    int fd = open("../mapped", O_RDWR | O_CREAT | O_EXCL, 0600);
+    assert(ftruncate(fd, 3) == 0);
+    put_mapped(fd, MS_SYNC);
+    assert(rename("../mapped", "b") == 0);
+    replace();
+}
+
+// Writes only after the file has its name, which `import` gives it.
+static void import_synchronous(const char *path, int (*import)(const char *, const char *)) {
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0600);
+    assert(import(path, "b") == 0 && (import == link || fsync(fd) == 0));
+    replace();
+    put(fd);
+}
+
 int main(int count, char **arguments) {
     way = arguments[count - 1];
     int fd = open("a", O_RDWR);
@@ -80,6 +96,9 @@ int main(int count, char **arguments) {
     else if (is("O_CREAT")) create_synchronous();
     else if (is("O_TMPFILE")) create_nameless(0);
     else if (is("O_TMPFILE+O_SYNC")) create_nameless(O_SYNC);
+    else if (is("mapped_outside")) map_outside();
+    else if (is("moved_in")) import_synchronous("../moved", rename);
+    else if (is("linked_in")) import_synchronous("../linked", link);
     else if (is("RWF_DSYNC")) put_with(fd, RWF_DSYNC);
     else if (is("RWF_SYNC")) put_with(fd, RWF_SYNC);
     else if (is("pwritev2")) put_with(fd, 0);

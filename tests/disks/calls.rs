@@ -27,6 +27,14 @@ async fn every_way_to_sync_is_seen() {
 }
 
 #[peer_test]
+async fn a_file_from_outside_keeps_what_it_has_synced() {
+    let script = script();
+    for way in ["mapped_outside", "moved_in", "linked_in"] {
+        check(&[(&format!("{script} {way}"), "a=new")]).await;
+    }
+}
+
+#[peer_test]
 async fn other_calls_sync_nothing() {
     let script = script();
     for way in ["pwritev2", "MS_ASYNC", "aio_write", "sync_file_range", "O_PATH", "io_uring"] {

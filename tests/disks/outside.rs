@@ -5,7 +5,7 @@ use std::fs;
 use peer::prelude::*;
 use support::says;
 
-use crate::shell::{after, list, survivors};
+use crate::shell::{after, list, run, survivors};
 
 #[peer_test]
 async fn a_power_loss_changes_nothing_outside() -> peer::Result {
@@ -34,6 +34,17 @@ async fn a_power_loss_changes_nothing_outside() -> peer::Result {
         assert_eq!([survivors(&after(script).await).await, list(&outside)], [left, left_outside], "{script}");
         fs::remove_dir_all(&outside)?;
     }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_snapshot_that_another_process_has_written_keeps_its_bytes() -> peer::Result {
+    let shell = after("true").await;
+    fs::write(priv_dir()?.join("moved"), "1")?;
+    shell.disk().sync().await?;
+    fs::write(priv_dir()?.join("linked"), "2")?;
+    run(&shell, "mv ../moved a; ln ../linked b; sync .").await;
+    assert_eq!(survivors(&shell).await, "a=1 b=2");
     Ok(())
 }
 

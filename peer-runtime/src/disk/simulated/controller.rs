@@ -176,7 +176,7 @@ impl Controller {
     fn apply(&mut self, call: &Call, effect: &Effect) -> io::Result<()> {
         match effect {
             Effect::Sync(inode) => self.image.sync(inode),
-            Effect::SyncMapped(number) => self.image.find(*number)?.map_or(Ok(()), |file| self.image.sync(&file)),
+            Effect::SyncMapped(number) => self.image.sync_mapped(*number),
             Effect::SyncAll => self.image.sync_all(),
             Effect::WriteThrough(file) => self.write_through(file),
             Effect::CreateWriteThrough(creation) if self.image.locate(&creation.directory)?.is_some() => {

@@ -34,6 +34,8 @@ pub(super) struct Image {
     write_through: HashSet<Birth>,
     /// Inodes that were synced without a name in the directory. They are copied if they get one.
     synced_elsewhere: HashSet<Birth>,
+    /// The same for mapped files, of which only the inode number is known.
+    mapped_elsewhere: HashSet<u64>,
     /// An inode that is older than this, and is moved into the directory, counts as synced.
     synced_before: SystemTime,
     /// The directory as the last process left it. The test has made all later changes.
@@ -54,6 +56,7 @@ impl Image {
             created_elsewhere,
             write_through,
             synced_elsewhere,
+            mapped_elsewhere: HashSet::new(),
             synced_before,
             left,
         })
@@ -86,6 +89,14 @@ impl Image {
         }
         self.sync_each(vec![inode.clone()], false)?;
         self.release_deleted()
+    }
+
+    pub(super) fn sync_mapped(&mut self, number: u64) -> io::Result<()> {
+        let Some(file) = self.find(number)? else {
+            self.mapped_elsewhere.insert(number);
+            return Ok(());
+        };
+        self.sync(&file)
     }
 
     fn release_deleted(&mut self) -> io::Result<()> {
@@ -136,7 +147,8 @@ impl Image {
 
     /// Records the end of the peer's processes. What they have not synced stays at risk, as it would in the page cache.
     pub(super) fn process_ended(&mut self) -> io::Result<()> {
-        let written = std::mem::take(&mut self.write_through);
+        let mut written = std::mem::take(&mut self.write_through);
+        written.extend(self.created_elsewhere.keys().filter_map(|path| Some(Birth::of(&path.metadata().ok()?))));
         self.sync_each(self.names.inodes().filter(|inode| written.contains(&inode.birth)).cloned().collect(), false)?;
         self.keep_possible_imports()?;
         self.left = self.walk()?.map(|(_, metadata)| (Birth::of(&metadata), stamp(&metadata))).collect();
@@ -196,11 +208,18 @@ impl Image {
         for inode in added {
             let metadata = inode.metadata()?;
             let is_old = metadata.created().or_else(|_| metadata.modified())? <= self.synced_before;
-            if self.synced_elsewhere.remove(&inode.birth) || (is_old && !self.left.contains_key(&inode.birth)) {
+            let is_synced = self.synced_elsewhere.remove(&inode.birth) | self.mapped_elsewhere.remove(&inode.id.number);
+            if is_synced || (is_old && !self.left.contains_key(&inode.birth)) || self.has_link_outside(&inode)? {
                 imports.push(inode);
             }
         }
         Ok(imports)
+    }
+
+    /// Whether another process may have synced this file under another name.
+    fn has_link_outside(&self, inode: &Inode) -> io::Result<bool> {
+        let count = live::link_count(inode)?;
+        Ok(inode.kind.is_file() && count > 1 && (live::links(&self.names.path, inode)?.len() as u64) < count)
     }
 
     fn copy(&mut self, inode: &Inode) -> io::Result<()> {

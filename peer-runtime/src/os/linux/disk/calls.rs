@@ -136,12 +136,19 @@ fn decode_write(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec
 }
 
 fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
-    Ok(Vec::from_iter(caller.file(fd)?.map(|file| Effect::Sync(file.inode))))
+    let Some(OpenFile { inode, flags, .. }) = caller.file(fd)? else { return Ok(Vec::new()) };
+    // The inode of a file that was created outside the directory is unknown until now.
+    let through = (inode.kind.is_file() && writes_through(flags)).then(|| Effect::WriteThrough(inode.clone()));
+    Ok(through.into_iter().chain([Effect::Sync(inode)]).collect())
+}
+
+fn writes_through(flags: OFlags) -> bool {
+    flags.bits() & SYNC_OPEN != 0 && flags.intersects(OFlags::WRONLY | OFlags::RDWR)
 }
 
 fn open(caller: &Caller, directory: u64, path: u64, flags: u64, mode: u64) -> io::Result<Vec<Effect>> {
     let flags = OFlags::from_bits_retain(flags as u32);
-    if flags.bits() & SYNC_OPEN == 0 || !flags.intersects(OFlags::WRONLY | OFlags::RDWR) {
+    if !writes_through(flags) {
         return Ok(Vec::new());
     }
     let Some((start, rest)) = caller.path(directory, path)? else { return Ok(Vec::new()) };
