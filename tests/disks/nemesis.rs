@@ -2,7 +2,7 @@
 
 use peer::nemesis::Nemesis;
 use peer::prelude::*;
-use support::{DEADLINE, SHORT};
+use support::{DEADLINE, SHORT, says};
 
 #[remote]
 fn sync_a_file() -> peer::Result {
@@ -19,4 +19,10 @@ async fn syncs_are_slow_until_the_fault_ends(nodes: Nodes) -> peer::Result {
         .run(Duration::ZERO, workload)
         .await?;
     Ok(nodes[0].call(sync_a_file, ()).timeout(DEADLINE).await?)
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn a_power_loss_without_a_file_fails(nodes: Nodes) {
+    let nemesis = Nemesis::new(&nodes).schedule("peer schedule 1\npower_off all for 1ms\nend");
+    says(nemesis.run(Duration::ZERO, std::future::pending()).await.unwrap_err(), &["tested nothing"]);
 }

@@ -139,3 +139,33 @@ async fn a_history_without_a_read_fails() {
     history.client(0).write("x", 1, reply(())).await;
     says(history.check().await.unwrap_err(), &["no read succeeded"]);
 }
+
+/// Its input is a tuple, so all operations have one discriminant. Adding 0 reads.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+struct Counter(u64);
+
+impl Model for Counter {
+    type Input = (u64,);
+    type Output = Option<u64>;
+
+    fn apply(&mut self, (amount,): &(u64,)) -> Option<u64> {
+        self.0 += amount;
+        (*amount == 0).then_some(self.0)
+    }
+
+    fn is_read(input: &(u64,)) -> bool {
+        input.0 == 0
+    }
+}
+
+#[peer_test]
+async fn a_model_whose_reads_fail_proves_nothing() {
+    let history = History::<Counter>::new();
+    (0..100).for_each(|_| history.client(0).invoke("x", (1,)).ok(None));
+    history.client(0).invoke("x", (0,)).unknown("timed out");
+    says(history.check().await.unwrap_err(), &["no read succeeded"]);
+    history.client(0).invoke("x", (0,)).ok(Some(100));
+    assert_eq!(history.verdict(), Verdict::Valid);
+    (0..30).for_each(|_| history.client(0).invoke("x", (0,)).unknown("timed out"));
+    says(history.check().await.unwrap_err(), &["1 of 32 operations of one kind"]);
+}

@@ -58,3 +58,11 @@ async fn other_files_are_refused() -> peer::Result {
     }
     Ok(())
 }
+
+#[peer_test]
+async fn a_value_that_would_load_as_another_one_is_refused() -> peer::Result {
+    let history = History::<Registers<Option<Option<u64>>>>::new();
+    history.client(0).write("x", Some(None), reply(())).await;
+    says(history.save(priv_dir()?.join("saved")).unwrap_err(), &["Some(None)", "another operation"]);
+    Ok(())
+}

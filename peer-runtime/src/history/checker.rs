@@ -16,9 +16,9 @@ use crate::util::timeouts::Deadline;
 /// ```
 pub trait Checker: Sized + 'static {
     /// A request.
-    type Input: Clone + Send + Serialize + DeserializeOwned;
+    type Input: Clone + PartialEq + Send + Serialize + DeserializeOwned;
     /// A reply.
-    type Output: Clone + Send + Serialize + DeserializeOwned;
+    type Output: Clone + PartialEq + Send + Serialize + DeserializeOwned;
 
     /// The operation as a report shows it.
     #[doc(hidden)]
@@ -28,6 +28,12 @@ pub trait Checker: Sized + 'static {
     #[doc(hidden)]
     fn observes(_input: &Self::Input) -> bool {
         true
+    }
+
+    /// Whether the user's model says that this request never changes the state.
+    #[doc(hidden)]
+    fn only_reads(_input: &Self::Input) -> bool {
+        false
     }
 
     /// Checks the operations of one key, which are sorted by their beginning.

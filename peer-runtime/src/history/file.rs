@@ -14,6 +14,14 @@ const DEPTH: usize = 64;
 pub(crate) fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     let mut bytes = [MAGIC, VERSION].concat();
     rmp_serde::encode::write_named(&mut bytes, operations).map_err(Error::other)?;
+    // MessagePack writes `Some(())` and `Some(None)` as `None`, which would change the verdict.
+    let differs = |(one, other): &(&Op<C>, Op<C>)| one.input != other.input || one.output() != other.output();
+    if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?).find(differs) {
+        let operation = C::describe(&operation.input, operation.output());
+        return Err(Error::other(format!(
+            "`{operation}` would be loaded as another operation: use an enum for its value"
+        )));
+    }
     Ok(bytes)
 }
 

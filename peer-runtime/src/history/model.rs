@@ -49,7 +49,7 @@ pub trait Model: Clone + Default + Eq + Hash + 'static {
     /// Executes a request, and returns the right reply. It must be deterministic, and accept any request in any state.
     fn apply(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Whether a request never changes the state. This only makes the check faster.
+    /// Whether a request never changes the state. It makes the check faster, and a history vacuous if all its reads fail.
     fn is_read(_input: &Self::Input) -> bool {
         false
     }
@@ -61,6 +61,10 @@ impl<M: Model> Checker for M {
 
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String {
         output.map_or_else(|| format!("{input:?}"), |output| format!("{input:?} → {output:?}"))
+    }
+
+    fn only_reads(input: &Self::Input) -> bool {
+        <M as Model>::is_read(input)
     }
 
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding {

@@ -74,8 +74,10 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
         Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
     };
-    let kinds = grouped(all, |operation| discriminant(&operation.input)).into_iter();
-    let is_observed = all.iter().any(|operation| operation.is_ok() && C::observes(&operation.input));
+    let kinds = grouped(all, |operation| (discriminant(&operation.input), C::only_reads(&operation.input))).into_iter();
+    let has_reads = all.iter().any(|operation| C::only_reads(&operation.input));
+    let observes = if has_reads { C::only_reads } else { C::observes };
+    let is_observed = all.iter().any(|operation| operation.is_ok() && observes(&operation.input));
     too_few(all.iter().collect(), "operations")
         .or_else(|| kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind")))
         .or_else(|| (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned()))

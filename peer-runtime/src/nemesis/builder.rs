@@ -173,7 +173,7 @@ impl<'a> Nemesis<'a> {
         if self.nodes.is_empty() {
             return Err("it has no nodes".into());
         }
-        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current() };
+        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), had_files: Default::default() };
         let roles = std::mem::take(&mut self.roles);
         let player = Player { cluster, roles, recovery: self.recovery, trial, stop: watch::channel(false).0 };
         self.choose(&player, duration).map(|played| (player, played))

@@ -1,5 +1,7 @@
 //! Begins and ends one fault.
 
+use std::sync::Arc;
+
 use super::schedule::{Action, Step, Target};
 use crate::diag::error::Error;
 use crate::diag::fault_band::FaultBand;
@@ -7,12 +9,15 @@ use crate::origin::Peer;
 use crate::scope::Scope;
 use crate::scope::network::{Net, NetFault};
 use crate::util::io_thread::{self, Pending};
+use crate::util::mutex::Mutex;
 
 /// What the faults act on.
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Peer>,
     pub(super) scope: Scope,
     pub(super) net: Option<Net>,
+    /// For each power loss, whether the node had a file in its directory.
+    pub(super) had_files: Arc<Mutex<Vec<bool>>>,
 }
 
 impl Cluster {
@@ -83,7 +88,7 @@ impl Cluster {
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);
         }
-        let begun = at_once(hit, |node| begin(*action, node)).await;
+        let begun = at_once(hit, |node| begin(*action, node, Arc::clone(&self.had_files))).await;
         if begun.is_ok() {
             lasting.await;
         }
@@ -93,10 +98,10 @@ impl Cluster {
     }
 }
 
-async fn begin(action: Action, node: Peer) -> Result<(), Error> {
+async fn begin(action: Action, node: Peer, had_files: Arc<Mutex<Vec<bool>>>) -> Result<(), Error> {
     match action {
         Action::Pause => node.pause().await,
-        Action::PowerOff => node.power_off().await.map(drop),
+        Action::PowerOff => node.power_off().await.map(|loss| had_files.lock().push(loss.had_files())),
         Action::DelaySyncs(delay) => node.disk().delay_syncs(delay).await,
         _ => node.kill().await,
     }

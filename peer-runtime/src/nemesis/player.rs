@@ -53,6 +53,18 @@ impl<'a> Player<'a> {
     }
 
     pub(super) async fn play(&self, schedule: &Schedule) -> Result<(), Error> {
+        self.play_steps(schedule).await?;
+        if self.cluster.had_files.lock().iter().max() == Some(&false) {
+            return Err(error(
+                ErrorKind::Returned,
+                "the power losses tested nothing: no node had a file in its directory",
+            )
+            .hint("keep the data in the working directory of each node, or choose `Fault::kill()`"));
+        }
+        Ok(())
+    }
+
+    async fn play_steps(&self, schedule: &Schedule) -> Result<(), Error> {
         let mut last = None;
         for step in &schedule.steps {
             let aimed = self.healthy(async {
