@@ -25,7 +25,7 @@ pub enum BodyError {
     },
     /// An error of this crate, returned without a `?` in the test itself.
     Error(Error),
-    /// The `Debug` text of any other error.
+    /// The `Debug` text of any other error, and when the body returned it.
     Other(String, SystemTime),
 }
 
