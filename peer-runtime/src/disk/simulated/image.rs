@@ -219,7 +219,7 @@ impl Image {
     /// Whether another process may have synced this file under another name.
     fn has_link_outside(&self, inode: &Inode) -> io::Result<bool> {
         let count = live::link_count(inode)?;
-        Ok(inode.kind.is_file() && count > 1 && (live::links(&self.names.path, inode)?.len() as u64) < count)
+        Ok(inode.kind.is_file() && count > 1 && live::links(&self.names.path, inode)?.len() < count)
     }
 
     fn copy(&mut self, inode: &Inode) -> io::Result<()> {

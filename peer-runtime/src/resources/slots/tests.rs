@@ -29,7 +29,8 @@ impl Folder {
 
     fn child(&self, test: &str) -> Child {
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--ignored", "--exact", &format!("slots::tests::{test}"), "--nocapture"]);
+        let (_crate, module) = module_path!().split_once("::").unwrap();
+        command.args(["--ignored", "--exact", &format!("{module}::{test}"), "--nocapture"]);
         command.env(DIRECTORY, &self.0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
     }
 }
@@ -72,6 +73,7 @@ fn the_death_of_a_holder_is_a_release() {
     let mut holder = folder.child("driven_holder");
     let lines = BufReader::new(holder.stdout.as_mut().unwrap()).lines();
     let sleeper = lines.map_while(Result::ok).find_map(|line| line.split_once("ready ").map(|(_, pid)| pid.to_owned()));
+    let sleeper = sleeper.expect("the holder runs");
     let waiting = Arc::clone(&slots);
     let one = thread::spawn(move || take(&waiting, 1));
     holder.kill().unwrap();
@@ -81,7 +83,7 @@ fn the_death_of_a_holder_is_a_release() {
     assert!(Lock::try_take(&slots.files[1]).unwrap().is_none());
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
-    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &sleeper.unwrap()]).status().unwrap().success());
+    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &sleeper]).status().unwrap().success());
     drop((one, within("the slot of the child", move || other.join()).unwrap()));
     assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
 }
