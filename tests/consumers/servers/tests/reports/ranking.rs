@@ -233,5 +233,6 @@ mod a_failed_end_hook_has_a_cause {
 
 #[test]
 fn an_end_hook_shows_a_deadlock() {
-    Report::of(concat!(module_path!(), "::a_failed_end_hook_has_a_cause")).blames("has a deadlock", "lock_twice_in_a_task");
+    Report::of(concat!(module_path!(), "::a_failed_end_hook_has_a_cause"))
+        .blames("has a deadlock", "lock_twice_in_a_task");
 }
