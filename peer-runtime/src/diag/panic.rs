@@ -13,8 +13,8 @@ mod remote;
 pub(crate) use frames::{Frames, users_location};
 pub(crate) use hook::last;
 pub(crate) use hook::{
-    BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught, printed_location,
-    record_panics, when_and_where,
+    ABORTING, BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught,
+    printed_location, record_panics, when_and_where,
 };
 pub(crate) use list::{LIST, Listed};
 pub(crate) use logged::logged;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::diag::panic::printed_location;
+use crate::diag::panic::{ABORTING, printed_location};
 use crate::diag::reason::Reason;
 use crate::util::truncate;
 
@@ -86,6 +86,13 @@ impl Tail {
             words = before.iter().rposition(is_error).or_else(|| before.iter().rposition(is_text)).unwrap_or(words);
         }
         matches!(reason, Reason::Exited(_)).then(|| truncate::start(lines[words], LONGEST).to_owned())
+    }
+
+    /// Whether the last panic aborts the process, but has not done so yet: its backtrace takes up to a second.
+    pub(crate) fn is_about_to_abort(&self) -> bool {
+        let text = self.text();
+        let rest = text.rsplit_once("panicked at ").and_then(|(_, panic)| Some(panic.split_once('\n')?.1));
+        rest.is_some_and(|rest| ABORTING.iter().any(|it| rest.starts_with(it)) && !rest.contains("aborting."))
     }
 
     fn text(&self) -> String {

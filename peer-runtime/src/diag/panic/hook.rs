@@ -20,7 +20,8 @@ use crate::util::timeouts::BACKTRACE;
 const REMEMBERED: usize = 256;
 
 /// The messages of the standard library for a panic that aborts the process.
-const ABORTING: [&str; 2] = ["panic in a destructor during cleanup", "panic in a function that cannot unwind"];
+pub(crate) const ABORTING: [&str; 2] =
+    ["panic in a destructor during cleanup", "panic in a function that cannot unwind"];
 
 pub(super) const UNKNOWN: &str = "unknown place";
 

@@ -26,11 +26,34 @@ pub fn perform(steps: &str) {
                 "read-input" => _ = std::io::read_to_string(std::io::stdin()),
                 "segv-on-stop" => _ = libc::signal(libc::SIGTERM, 8),
                 "child-ends" => read_while_a_child_ends(),
+                "slow-hook" => abort_slowly(),
+                "double-panic" => {
+                    let _guard = PanicsOnDrop;
+                    panic!("no quorum");
+                }
                 "hang" => std::thread::park(), // hang
                 _ => panic!("unknown step {step}"),
             }
         }
     }
+}
+
+struct PanicsOnDrop;
+
+impl Drop for PanicsOnDrop {
+    fn drop(&mut self) {
+        panic!("a poisoned lock");
+    }
+}
+
+/// Delays the abort after a double panic, as the backtrace of a large server does.
+fn abort_slowly() {
+    std::panic::set_hook(Box::new(|panic| {
+        eprintln!("thread 'main' {panic}");
+        if panic.to_string().contains("destructor") {
+            std::thread::park_timeout(std::time::Duration::from_secs(1));
+        }
+    }));
 }
 
 /// The child ends when this thread has begun to read.

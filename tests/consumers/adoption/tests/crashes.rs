@@ -27,6 +27,10 @@ async fn provoke(options: StartOptions) -> peer::Result {
     let mut client = TcpStream::connect(("127.0.0.1", port))?;
     client.write_all(variable("STEPS").as_bytes())?;
     client.shutdown(std::net::Shutdown::Write)?;
+    if variable("STEPS").contains("slow-hook") {
+        server.wait_for_line("in a destructor").timeout(Duration::from_secs(30)).await?;
+        return Ok(());
+    }
     if variable("STEPS").contains("hanging-handler") {
         let mark = priv_dir()?.join(server.name()).join("handling");
         return Ok(eventually(Duration::from_secs(30), || async { mark.exists() }).await?);
@@ -159,6 +163,11 @@ async fn a_server_that_closes_its_control_connection_is_named() {
 async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
     check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
     check("driven_linked", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
+}
+
+#[peer_test(timetrap = "30m")]
+async fn the_last_stop_does_not_overtake_an_abort() {
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "slow-hook double-panic")], false, &["SIGABRT"]);
 }
 
 #[peer_test(timetrap = "30m")]
