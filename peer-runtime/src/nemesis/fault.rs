@@ -119,7 +119,8 @@ pub(super) struct Menu {
 }
 
 impl Menu {
-    /// Draws rounds in which each fault occurs once, until the next fault does not fit into `duration`.
+    /// Draws rounds in which each fault occurs once, until the next fault does not fit into `duration`. The first round
+    /// is always complete.
     pub(super) fn draw(
         &self,
         seed: u64,
@@ -142,8 +143,8 @@ impl Menu {
             }
             let step = self.step(dice.take(&mut round), &mut dice)?;
             let rest = schedule.rest.checked_sub(step.wait + step.lasting).filter(|rest| *rest >= self.gaps.start);
-            // The first fault always runs.
-            if rest.is_none() && !schedule.steps.is_empty() {
+            // A test must not pass without one of its faults.
+            if rest.is_none() && schedule.steps.len() >= self.faults.len() {
                 break;
             }
             if schedule.steps.len() == MOST {
@@ -224,7 +225,7 @@ mod tests {
             }
             let total = steps.iter().fold(rest, |total, step| total + step.wait + step.lasting);
             assert_eq!(total, Duration::from_secs(15));
-            assert_eq!(drawn(seed, 1).steps.len(), 1);
+            assert_eq!(drawn(seed, 1).steps[..], steps[..3]);
         }
     }
 }
