@@ -70,7 +70,8 @@ pub(crate) fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
     // SAFETY: the call takes the size of the buffer in bytes. It returns the number of pids.
     let count = unsafe { libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int) };
-    pids.into_iter().take(usize::try_from(count).unwrap_or_default())
+    // The kernel lists the newest first, and itself as 0.
+    pids.into_iter().take(usize::try_from(count).unwrap_or_default()).rev().filter(|pid| *pid != 0)
 }
 
 pub(crate) fn start_time(pid: u32) -> SystemTime {
@@ -122,6 +123,10 @@ pub(crate) fn executable(pid: u32) -> PathBuf {
 
 /// After a rebuild this is another file. The build id of a node then shows that.
 pub(crate) fn own_executable() -> &'static Path {
-    static OWN: LazyLock<PathBuf> = LazyLock::new(|| executable(std::process::id()));
+    static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
+        // The kernel has no path for a deleted file.
+        let path = Some(executable(std::process::id())).filter(|path| !path.as_os_str().is_empty());
+        path.or_else(|| std::env::current_exe().ok()).unwrap_or_default()
+    });
     &OWN
 }
