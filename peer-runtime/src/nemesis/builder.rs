@@ -135,13 +135,14 @@ impl<'a> Nemesis<'a> {
 
     /// Runs `workload` beside the faults, and drops it after the last gap. Then all faults are healed and all nodes run.
     ///
-    /// The faults and gaps add up to `duration`, and at least one fault runs. Restarts and recovery come on top, so
-    /// leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns.
+    /// The faults and gaps add up to `duration`, or to more if each fault needs that to run once. Restarts and recovery
+    /// come on top, so leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns.
     ///
     /// # Errors
     /// - the error of the workload, or the workload ended before the first fault
     /// - a node went down by itself, or did not restart
     /// - no operation succeeded, or no node had a role, during the time for [`recovery`](Self::recovery)
+    /// - no power loss found a file in the directory of its node
     /// - a fault that this test cannot inject, a damaged schedule, or an invalid variable; then nothing runs
     #[track_caller]
     pub fn run(self, duration: Duration, workload: impl Future<Output = Result>) -> impl Future<Output = Result> {

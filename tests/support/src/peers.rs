@@ -103,8 +103,12 @@ pub async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     soon(what, looking).await;
 }
 
-/// Whether the process is reaped.
+/// Whether the process is reaped. The portable back end leaves that to process 1, so there a zombie is gone, too.
 pub fn is_gone(pid: u32) -> bool {
+    if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        return stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
+    }
     !Path::new(&format!("/proc/{pid}")).exists()
 }
 
