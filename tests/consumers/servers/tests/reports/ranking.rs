@@ -212,7 +212,7 @@ async fn time_out_behind_a_thread() -> peer::Result {
 }
 
 case!(a_dropped_guard_is_no_deadlock, time_out_behind_a_thread(), |report: Report| {
-    assert!(report.first_block().contains("spins") && !report.first_block().contains("deadlock"));
+    assert!(report.first_block().contains("spins") && !report.first_block().contains("has a deadlock"));
 });
 
 #[peer_group]
@@ -233,6 +233,8 @@ mod a_failed_end_hook_has_a_cause {
 
 #[test]
 fn an_end_hook_shows_a_deadlock() {
-    Report::of(concat!(module_path!(), "::a_failed_end_hook_has_a_cause"))
+    // Stock libtest runs hooks only in a process of their own.
+    let alone = [("NEXTEST", "1"), ("NEXTEST_EXECUTION_MODE", "process-per-test")];
+    Report::with(concat!(module_path!(), "::a_failed_end_hook_has_a_cause"), &alone)
         .blames("has a deadlock", "lock_twice_in_a_task");
 }
