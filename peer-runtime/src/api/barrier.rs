@@ -104,7 +104,7 @@ pub(crate) trait BarrierGate: Send + Sync {
 
 /// A wait at a barrier: a `'static` future that arrives at its first poll.
 ///
-/// [`peer::barrier`](crate::api::barrier) and [`Peer::barrier`](crate::Peer::barrier) create it. It waits 30 s, unless
+/// [`peer::barrier`](crate::barrier) and [`Peer::barrier`](crate::Peer::barrier) create it. It waits 30 s, unless
 /// [`timeout`](Self::timeout) sets another limit. If it is dropped, its arrival is withdrawn.
 ///
 /// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin

@@ -16,7 +16,7 @@ use crate::scope;
 /// The body runs in every node at once. If it panics, returns an error or skips in one node, so does the test. The
 /// first rank that fails ends all others. The report shows that rank, with the place and the backtrace.
 ///
-/// In the body, [`mailbox`](crate::api::mailbox) and [`priv_dir`](crate::priv_dir) are those of the node, and the peers that
+/// In the body, [`mailbox`](crate::mailbox) and [`priv_dir`](crate::priv_dir) are those of the node, and the peers that
 /// the body starts end with the node. The arguments `flavor` and `worker_threads` of the test set the runtime in each
 /// node. The timetrap also ends a body that blocks its runtime. Hooks around the test run in the test's own process.
 ///
