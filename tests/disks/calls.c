@@ -29,7 +29,7 @@ static void put_with(int fd, int flags) { assert(pwritev2(fd, &(struct iovec){te
 static void put_mapped(int fd, int flags) {
     char *mapped = mmap(NULL, 3, PROT_WRITE, MAP_SHARED, fd, 0);
     close(fd);
-    assert(msync(memcpy(mapped, text, 3), 3, flags) == 0);
+    assert(msync(memcpy(mapped, text, 3), 3, flags) == 0 && munmap(mapped, 3) == 0);
 }
 
 static void submit(int fd, int operation, int flags) {
@@ -69,6 +69,15 @@ static void create_nameless(int flags) {
     replace();
 }
 
+// The new file is never synced. On ext4 it gets the inode number of the mapped one.
+static void reuse_mapped_inode(void) {
+    int fd = open("scratch", O_RDWR | O_CREAT, 0600);
+    assert(ftruncate(fd, 3) == 0 && unlink("scratch") == 0);
+    put_mapped(fd, MS_SYNC);
+    put(open("b", O_WRONLY | O_CREAT, 0600));
+    replace();
+}
+
 static void map_outside(void) {
     int fd = open("../mapped", O_RDWR | O_CREAT | O_EXCL, 0600);
     assert(ftruncate(fd, 3) == 0);
@@ -97,6 +106,7 @@ int main(int count, char **arguments) {
     else if (is("O_TMPFILE")) create_nameless(0);
     else if (is("O_TMPFILE+O_SYNC")) create_nameless(O_SYNC);
     else if (is("mapped_outside")) map_outside();
+    else if (is("reused_inode")) reuse_mapped_inode();
     else if (is("moved_in")) import_synchronous("../moved", rename);
     else if (is("linked_in")) import_synchronous("../linked", link);
     else if (is("RWF_DSYNC")) put_with(fd, RWF_DSYNC);

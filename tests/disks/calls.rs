@@ -40,6 +40,7 @@ async fn other_calls_sync_nothing() {
     for way in ["pwritev2", "MS_ASYNC", "aio_write", "sync_file_range", "O_PATH", "io_uring"] {
         check(&[(&format!("{script} {way}"), "a=old")]).await;
     }
+    check(&[(&format!("{script} reused_inode"), "a=")]).await;
 }
 
 #[peer_test]

@@ -34,8 +34,9 @@ pub(super) struct Image {
     write_through: HashSet<Birth>,
     /// Inodes that were synced without a name in the directory. They are copied if they get one.
     synced_elsewhere: HashSet<Birth>,
-    /// The same for mapped files, of which only the inode number is known.
-    mapped_elsewhere: HashSet<u64>,
+    /// The same for mapped files, of which only the inode number is known. A file that is younger than the sync has
+    /// only reused that number.
+    mapped_elsewhere: HashMap<u64, SystemTime>,
     /// An inode that is older than this, and is moved into the directory, counts as synced.
     synced_before: SystemTime,
     /// The directory as the last process left it. The test has made all later changes.
@@ -56,7 +57,7 @@ impl Image {
             created_elsewhere,
             write_through,
             synced_elsewhere,
-            mapped_elsewhere: HashSet::new(),
+            mapped_elsewhere: HashMap::new(),
             synced_before,
             left,
         })
@@ -93,7 +94,7 @@ impl Image {
 
     pub(super) fn sync_mapped(&mut self, number: u64) -> io::Result<()> {
         let Some(file) = self.find(number)? else {
-            self.mapped_elsewhere.insert(number);
+            self.mapped_elsewhere.insert(number, timestamp_barrier());
             return Ok(());
         };
         self.sync(&file)
@@ -207,8 +208,10 @@ impl Image {
         let mut imports = Vec::new();
         for inode in added {
             let metadata = inode.metadata()?;
-            let is_old = metadata.created().or_else(|_| metadata.modified())? <= self.synced_before;
-            let is_synced = self.synced_elsewhere.remove(&inode.birth) | self.mapped_elsewhere.remove(&inode.id.number);
+            let created = metadata.created().or_else(|_| metadata.modified())?;
+            let is_old = created <= self.synced_before;
+            let was_mapped = self.mapped_elsewhere.remove(&inode.id.number).is_some_and(|synced| created <= synced);
+            let is_synced = self.synced_elsewhere.remove(&inode.birth) || was_mapped;
             if is_synced || (is_old && !self.left.contains_key(&inode.birth)) || self.has_link_outside(&inode)? {
                 imports.push(inode);
             }

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::time::SystemTime;
 
 use crate::diag::error::Error;
-use crate::diag::failure::Failure;
+use crate::diag::failure::{self, Failure};
 
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]
@@ -68,7 +68,9 @@ impl BodyError {
                 at: failure.at(),
             };
         }
-        // Before the text: `anyhow` takes up to a second to resolve its backtrace.
+        // What the peers have done until now precedes the time. That precedes the text, for which `anyhow` may take a
+        // second to resolve its backtrace.
+        failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
     }

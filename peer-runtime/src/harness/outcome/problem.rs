@@ -115,7 +115,9 @@ impl Problem {
             Self::Returned(error) => {
                 error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
             }
-            Self::Panicked(_) | Self::Rank(_) => says_so(),
+            Self::Panicked(_) => says_so(),
+            // Its whole text has the names of the test and its module.
+            Self::Rank(failure) => mentions_timeout(&failure.reason()),
             _ => false,
         }
     }
@@ -226,6 +228,9 @@ fn mentions_timeout(text: &str) -> bool {
 fn completes(words: &str, rest: &str) -> bool {
     let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     match words {
+        " within " if ["second", "minute", "time limit", "attempts", "tries"].iter().any(|it| rest.contains(it)) => {
+            true
+        }
         " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
         " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
         _ => !rest.starts_with('_'),
@@ -243,7 +248,12 @@ mod tests {
         {
             assert!(mentions_timeout(text), "{text}");
         }
-        for text in ["no leader within 1.5 s", "no leader within 200ms", "it did not answer in time."] {
+        for text in [
+            "no leader within 1.5 s",
+            "no leader within 200ms",
+            "no leader within a second",
+            "it did not answer in time.",
+        ] {
             assert!(mentions_timeout(text), "{text}");
         }
         for text in ["rows are not in timestamp order", "not within range", "not within 5 % of the mean"] {

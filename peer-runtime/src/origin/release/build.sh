@@ -53,7 +53,7 @@ check_out() (
     git archive "$2" >/dev/null
     objects=$(realpath "$(git rev-parse --git-path objects)")
     # `git clone` refuses the repository of another user, even if `safe.directory` names its work tree.
-    git init --quiet --template= --object-format="$(git rev-parse --show-object-format)" "$3"
+    GIT_DEFAULT_HASH=$(git rev-parse --show-object-format) git init --quiet --template= "$3"
     printf '%s\n' "$objects" >"$3/.git/objects/info/alternates"
     shallow=$(git rev-parse --git-path shallow)
     test ! -f "$shallow" || cp "$shallow" "$3/.git/shallow"
