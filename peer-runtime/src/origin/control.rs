@@ -232,12 +232,10 @@ impl Control {
 
     /// Waits for the end of a peer that crashed just before a request to stop it. That crash must not go unnoticed.
     async fn crash_in_progress(&self) -> Option<Cause> {
-        // The message may also be that of a child, so only the exit status counts.
-        let may_abort = self.shared.output.lock().tail().is_about_to_abort();
-        if !may_abort && !self.shared.is_exiting() {
+        if !self.shared.is_exiting() {
             return None;
         }
-        let grace = if may_abort || self.shared.is_crashing() { LOOK_AT_CRASH } else { EXIT_AFTER_LINK };
+        let grace = if self.shared.may_abort() || self.shared.is_crashing() { LOOK_AT_CRASH } else { EXIT_AFTER_LINK };
         match self.ended_within(grace).await {
             Some(reason) => (reason != Reason::Exited(0)).then_some(Cause::Exited(reason)),
             None if self.shared.is_link_in_doubt.load(Ordering::Acquire) => Some(Cause::Link(None)),

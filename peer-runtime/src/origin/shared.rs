@@ -389,12 +389,17 @@ impl PeerShared {
     pub(crate) fn is_exiting(&self) -> bool {
         let is_exiting =
             self.process.is_exiting() || self.is_crashing() || self.is_link_in_doubt.load(Ordering::Acquire);
-        // Its crash dump takes a while.
-        let is_exiting = is_exiting || self.erlang.dumps();
+        // A crash dump or a backtrace takes a while.
+        let is_exiting = is_exiting || self.erlang.dumps() || self.may_abort();
         if is_exiting {
             self.exiting_since.get_or_init(Instant::now);
         }
         is_exiting
+    }
+
+    /// Whether it has printed a panic that aborts. A child may have printed it, so only the exit status decides.
+    pub(super) fn may_abort(&self) -> bool {
+        self.output.lock().tail().is_about_to_abort()
     }
 
     pub(super) fn is_crashing(&self) -> bool {
