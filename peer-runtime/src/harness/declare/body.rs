@@ -68,8 +68,8 @@ impl BodyError {
                 at: failure.at(),
             };
         }
-        // What the peers have done until now precedes the time. That precedes the text, for which `anyhow` may take a
-        // second to resolve its backtrace.
+        // Settle first, so that a crash is dated before this failure. Format last: `anyhow` may take a second to
+        // resolve its backtrace.
         failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)

@@ -387,7 +387,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
                 if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
-                    // This error did not pass through a `?` of `peer::Result`, which would have settled the scope.
+                    // The harness creates some of these errors itself, and those have not settled the scope.
                     scope::settle(scope);
                 }
                 let problem =
