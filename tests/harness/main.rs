@@ -5,6 +5,7 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 mod bundles;
+mod commands;
 mod evidence;
 mod golden;
 mod groups;

@@ -205,7 +205,7 @@ fn an_unwritable_report_ends_the_run_before_it_starts() {
 fn several_filters_choose_and_unknown_flags_get_a_hint() {
     ran(&["passes_too", "passes_over_tcp"]).passed().says(&["running 2 tests", "ok. 2 passed; 0 failed"]);
     // `cargo bench` passes this flag.
-    ran(&["--bench"]).passed().says(&["running 0 tests"]);
+    ran(&["--bench"]).passed_without_tests().says(&["running 0 tests"]);
     for (flag, hint) in [("--nocapure", "`--nocapture`"), ("--ensure-time", "PEER_TIMETRAP_FACTOR")] {
         let ran = ran(&[flag]);
         assert_eq!(ran.code, Some(2));

@@ -92,7 +92,8 @@ fn filters_exact_and_skip_choose() {
         (&["--exact", "passes"], 0),
     ] {
         for ran in both(arguments) {
-            ran.passed().says(&[&format!("test result: ok. {passed} passed; 0 failed")]);
+            let ran = if passed == 0 { ran.passed_without_tests() } else { ran.passed() };
+            ran.says(&[&format!("test result: ok. {passed} passed; 0 failed")]);
         }
     }
 }
@@ -388,7 +389,9 @@ fn an_invalid_variable_is_refused() {
         ran.says(&[&format!("{name} is `{value}`; set it to a whole number")]);
     }
     // A flag replaces the variable, which is then not read.
-    run(harness(suite(), &["--exact", "cases::passes", "--jobs=9"]).env("PEER_JOBS", "many")).passed();
+    run(harness(suite(), &["--exact", "cases::passes", "--jobs=9"]).env("PEER_JOBS", "many"))
+        .passed()
+        .says(&[" 1 passed"]);
     // The variable means what it means for libtest: with one thread, the first test times out.
     run(harness(suite(), &["--ignored", "cases::meets"]).env("RUST_TEST_THREADS", "1")).failed();
 }

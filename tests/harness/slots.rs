@@ -3,7 +3,7 @@
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use support::budget::{BUDGET, RUNS, budgeted, fill_the_budget, holding, most_nodes_of};
+use support::budget::{BUDGET, RUNS, budgeted, fill_the_budget, holding, most_nodes_of, run_together};
 use support::suite::executable;
 use support::{Folder, command, run};
 
@@ -34,9 +34,16 @@ fn nodes_of_groups_are_in_the_budget_of_all_executables() {
 
 #[test]
 fn groups_that_exceed_the_budget_still_run() {
-    for arguments in [&["heavy"][..], &["--test-threads=2"], &["--jobs=1"], &["--jobs=1", "--shuffle"]] {
+    let options = [&["--test-threads=2"][..], &["--jobs=1"], &["--jobs=1", "--shuffle"]];
+    // Only `suite_weights` has the group `heavy`.
+    for (weights, held) in [(&["heavy"][..], &[][..])].into_iter().chain(options.map(|both| (both, both))) {
         let folder = Folder::new();
-        most_nodes_of(vec![holding("suite_weights", arguments), holding("suite_held", arguments)], &folder.path(""));
+        let commands = vec![holding("suite_weights", weights), holding("suite_held", held)];
+        let (most, ran) = run_together(commands, &folder.path(""));
+        ran[0].says(&["heavy::three ... ok", "heavy::heavier::two ... ok", "heavy::heavier::exclusive ... ok"]);
+        ran[1].says(&["test result: ok. 3 passed"]);
+        // `heavy::three` has three nodes beside the one of its group.
+        assert!(most >= 4, "{most} nodes at once with {weights:?}");
     }
 }
 

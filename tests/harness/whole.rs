@@ -20,7 +20,10 @@ fn the_hooks_of_a_suite_are_the_first_and_the_last() {
 #[test]
 fn hooks_around_nothing_do_not_run() {
     let (ran, text) = golden::outcome(&mut suite("suite_whole", &["no test has this name"]));
-    assert!(ran.passed().stdout.contains("running 0 tests") && text.ends_with("== what happened\n"), "{text}");
+    assert!(
+        ran.passed_without_tests().stdout.contains("running 0 tests") && text.ends_with("== what happened\n"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -55,7 +58,7 @@ fn limits_and_skips_hold_under_the_stock_harness_and_under_nextest_too() {
         // nextest runs each test in a process of its own.
         support::run(suite.env("SUITE", chosen).env("NEXTEST", "1"))
     };
-    run("test passes", "whole::before_the_group").passed();
+    run("test passes", "whole::before_the_group").passed().says(&[" 1 passed"]);
     for init in ["init_per_suite", "init_per_group"] {
         run(&format!("{init} skips"), "whole::group::nested").passed().says(&["skipped: no license here"]);
     }

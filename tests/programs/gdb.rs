@@ -1,7 +1,7 @@
 //! gdb on a node that waits for it.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use peer::prelude::*;
 use support::installed::installed;
@@ -32,8 +32,8 @@ async fn a_node_is_debugged_from_its_start() -> peer::Result {
 
     let commands = [&*format!("break gdb.rs:{}", answer()), "continue", "backtrace 1", "continue"];
     let commands = commands.iter().flat_map(|command| ["-ex", command]);
-    let debugged = Command::new(gdb).args(["-p", pid, "-batch"]).args(commands).output()?;
-    says(String::from_utf8_lossy(&debugged.stdout), &["hit Breakpoint 1, ", "#0  programs::gdb::answer"]);
+    let debugged = support::run(command(gdb).args(["-p", pid, "-batch"]).args(commands));
+    says(debugged.stdout, &["hit Breakpoint 1, ", "#0  programs::gdb::answer"]);
     assert!(run.wait()?.success());
     Ok(())
 }

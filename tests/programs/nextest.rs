@@ -179,10 +179,12 @@ async fn nodes_of_groups_are_in_the_budget_of_all_processes_of_nextest() {
 
 #[peer_test(timetrap = "off")]
 async fn groups_that_exceed_the_budget_still_run() {
-    most_nodes_of(
+    let most = most_nodes_of(
         vec![chosen(&["suite_weights", "suite_weights_stock"], "test(/weights::.*heavy/)")],
         &Folder::new().path(""),
     );
+    // `heavy::three` has three nodes beside the one of its group.
+    assert!(most >= 4, "{most} nodes at once");
 }
 
 /// Runs the cells of `tests/survival` that need nextest. Exclusive, since their deadlines are two seconds.

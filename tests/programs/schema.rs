@@ -1,12 +1,11 @@
 //! Checks JUnit reports against the schema that their readers use.
 
 use std::path::Path;
-use std::process::Command;
 
 use peer::prelude::*;
 use support::installed::installed;
 use support::suite::suite;
-use support::{Folder, run};
+use support::{Folder, command, run};
 
 #[peer_test(timetrap = "off")]
 async fn junit_reports_are_valid() {
@@ -34,6 +33,5 @@ async fn junit_reports_are_valid() {
 
 #[track_caller]
 fn valid(xmllint: &Path, schema: &str, report: &Path) {
-    let checked = Command::new(xmllint).args(["--noout", "--schema", schema]).arg(report).output().unwrap();
-    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
+    run(command(xmllint).args(["--noout", "--schema", schema]).arg(report)).passed();
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::process::{Folder, command};
+use crate::process::{Folder, Ran, command};
 use crate::suite::executable;
 
 /// The maximum number of nodes at once.
@@ -31,8 +31,14 @@ pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
     panic!("so many nodes at once in each run: {seen:?}");
 }
 
-/// Runs the commands at the same time. Panics if one fails. Returns the largest number of nodes that ran at once.
-pub fn most_nodes_of(mut commands: Vec<Command>, folder: &Path) -> usize {
+/// Runs the commands as [`run_together`] does. Returns the largest number of nodes that ran at once.
+pub fn most_nodes_of(commands: Vec<Command>, folder: &Path) -> usize {
+    run_together(commands, folder).0
+}
+
+/// Runs the commands at the same time. Panics if one fails or selects no test, or if no node was counted. Returns the
+/// largest number of nodes that ran at once, and the output of each command.
+pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ran>) {
     let mut running = Vec::new();
     for (number, command) in commands.iter_mut().enumerate() {
         let output = folder.join(format!("output-{number}"));
@@ -40,11 +46,13 @@ pub fn most_nodes_of(mut commands: Vec<Command>, folder: &Path) -> usize {
         command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
         running.push((budgeted(command, folder).spawn().unwrap(), output));
     }
+    let mut outputs = Vec::new();
     for (mut child, output) in running {
-        assert!(child.wait().unwrap().success(), "{}", std::fs::read_to_string(output).unwrap());
+        let code = child.wait().unwrap().code();
+        outputs.push(Ran { code, stdout: std::fs::read_to_string(output).unwrap(), stderr: String::new() }.passed());
     }
     let counted = std::fs::read_to_string(folder.join("counted")).unwrap_or_default();
-    counted.lines().map(|count| count.parse().unwrap()).max().unwrap_or(0)
+    (counted.lines().map(|count| count.parse().unwrap()).max().expect("a node was counted"), outputs)
 }
 
 /// Returns a command that runs all tests of a target whose groups or suite reserve slots.

@@ -1,19 +1,41 @@
 //! Shared by the test targets: runs commands with a deadline, waits for processes, and creates temporary folders.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-use std::sync::mpsc;
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, pidfd_open, waitid};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use crate::driven::descendants;
+
 /// The deadline of every wait in a test; far longer than any of them takes.
 pub const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The deadline of [`run`]. A command may build the workspace on a busy machine.
+const RUN_LIMIT: Duration = Duration::from_secs(60 * 60);
+
+/// The deadline of [`run`] if one of [`SCALES`] is set.
+const SCALED_RUN_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The variables that make tests longer.
+const SCALES: [&str; 9] = [
+    "DISK_ROUNDS",
+    "HOSTS_FILES",
+    "HOSTS_ROUNDS",
+    "LIMITS_FULL",
+    "NEMESIS_SECONDS",
+    "NETWORK_KILLS",
+    "NETWORK_ROUNDS",
+    "PEER_TIMETRAP_FACTOR",
+    "SURVIVAL_ROUNDS",
+];
 
 /// The exit code and the output of a command.
 #[derive(Debug)]
@@ -34,10 +56,25 @@ impl Ran {
         format!("{}\n{}", self.stdout, self.stderr)
     }
 
+    /// Asserts that the command succeeded. A test run whose filter matches no test does not count as a success.
     #[track_caller]
     pub fn passed(self) -> Self {
         assert_eq!(self.code, Some(0), "{}", self.text());
+        assert!(!self.is_empty_run(), "the run selected no test:\n{}", self.text());
         self
+    }
+
+    /// Asserts that a test run succeeded, and selected no test.
+    #[track_caller]
+    pub fn passed_without_tests(self) -> Self {
+        assert!(self.code == Some(0) && self.is_empty_run(), "{:?}: {}", self.code, self.text());
+        self
+    }
+
+    /// Whether the output has summaries of test runs, and none of them counts a test.
+    fn is_empty_run(&self) -> bool {
+        let mut results = self.stdout.lines().filter(|line| line.starts_with("test result: ")).peekable();
+        results.peek().is_some() && results.all(|line| line.contains(" 0 passed; 0 failed; 0 ignored"))
     }
 
     #[track_caller]
@@ -93,8 +130,86 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
     command
 }
 
+/// Runs a command as [`Command::output`] does. After an hour, or a day if a variable makes the tests longer, it kills
+/// the command and panics.
+#[track_caller]
 pub fn run(command: &mut Command) -> Ran {
-    Ran::new(&command.output().unwrap())
+    let is_scaled = SCALES.iter().any(|name| std::env::var_os(name).is_some());
+    run_within(if is_scaled { SCALED_RUN_LIMIT } else { RUN_LIMIT }, command)
+}
+
+/// Runs a command until it has exited and its output has ended. After `limit`, it kills the command and its
+/// descendants, and panics with the output so far.
+#[track_caller]
+pub fn run_within(limit: Duration, command: &mut Command) -> Ran {
+    let deadline = Instant::now() + limit;
+    let spawned = with_default_streams(command).spawn();
+    let mut child = spawned.unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    // The channel disconnects when both streams have ended and the child has exited.
+    let (sender, chunks) = mpsc::channel();
+    forward(child.stdout.take(), 0, sender.clone());
+    forward(child.stderr.take(), 1, sender.clone());
+    drop(child.stdin.take());
+    let pid = Pid::from_child(&child);
+    thread::spawn(move || {
+        // Does not reap the child, so its pid stays valid for a kill. `Child::wait` below reports any error.
+        let _ = retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT));
+        drop(sender);
+    });
+    let mut streams = [Vec::new(), Vec::new()];
+    let has_ended = loop {
+        let Some(left) = deadline.checked_duration_since(Instant::now()) else { break false };
+        match chunks.recv_timeout(left) {
+            Ok((stream, chunk)) => streams[stream].extend(chunk),
+            Err(error) => break error == RecvTimeoutError::Disconnected,
+        }
+    };
+    if !has_ended {
+        // The child is often a wrapper, such as `timeout` or cargo.
+        let below = descendants(child.id()).into_iter().filter_map(|pid| Pid::from_raw(pid.try_into().ok()?));
+        for pid in std::iter::once(pid).chain(below) {
+            // Fails if the process has just ended.
+            let _ = kill_process(pid, Signal::KILL);
+        }
+    }
+    let [stdout, stderr] = streams;
+    let ran = Ran::new(&Output { status: child.wait().unwrap(), stdout, stderr });
+    assert!(has_ended, "{command:?} did not finish within {limit:?}; its output so far:\n{}", ran.text());
+    ran
+}
+
+/// Gives the streams that the caller has not set the defaults of [`Command::output`], which `spawn` does not apply.
+fn with_default_streams(command: &mut Command) -> &mut Command {
+    // `Command` has no getters for its streams. Its alternate `Debug` format has a field for each one that is set.
+    let fields = format!("{command:#?}");
+    let is_set = |stream: &str| fields.contains(&format!("\n    {stream}: Some("));
+    if !is_set("stdin") {
+        command.stdin(Stdio::null());
+    }
+    if !is_set("stdout") {
+        command.stdout(Stdio::piped());
+    }
+    if !is_set("stderr") {
+        command.stderr(Stdio::piped());
+    }
+    command
+}
+
+/// Sends what arrives in a pipe to `chunks`, with the number of its stream, until the pipe ends.
+fn forward(pipe: Option<impl Read + Send + 'static>, stream: usize, chunks: Sender<(usize, Vec<u8>)>) {
+    let Some(mut pipe) = pipe else { return };
+    thread::spawn(move || {
+        let mut buffer = [0; 8192];
+        loop {
+            match pipe.read(&mut buffer) {
+                Ok(length @ 1..) if chunks.send((stream, buffer[..length].to_vec())).is_ok() => {}
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                _ => break,
+            }
+        }
+        // The pipe is closed before `run` returns.
+        drop(pipe);
+    });
 }
 
 /// Runs `wait` on its own thread, and panics if it exceeds the deadline.
@@ -179,7 +294,7 @@ pub async fn ended(pid: u32) {
 async fn ended_without_pidfd(pid: u32) {
     let is_zombie = |status: String| status.contains("State:\tZ") && status.contains("Threads:\t1\n");
     let has_ended = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok().is_none_or(is_zombie);
-    let (begin, mut interval) = (std::time::Instant::now(), tokio::time::interval(Duration::from_millis(5)));
+    let (begin, mut interval) = (Instant::now(), tokio::time::interval(Duration::from_millis(5)));
     while !has_ended() {
         assert!(begin.elapsed() < DEADLINE, "process {pid} is still alive");
         interval.tick().await;
