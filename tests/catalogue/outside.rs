@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, setrlimit};
-use support::signal;
+use support::{signal, until};
 
 async fn wait_for_commit() -> peer::Result {
     peer::eventually(Duration::from_millis(500), async || Err::<(), _>("2 of 3 have it")).await?;
@@ -33,9 +33,11 @@ fn count() -> usize {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn stopped_from_outside(nodes: Nodes) -> peer::Result {
-    signal("STOP", nodes[1].os_pid().unwrap());
-    // The first call may still be answered.
-    nodes[1].call(count, ()).timeout(Duration::from_secs(1)).await?;
+    let pid = nodes[1].os_pid().unwrap();
+    signal("STOP", pid);
+    // The node answers calls until one of its threads has received the signal and stopped the others.
+    let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    until("the node to stop", async || status().contains("State:\tT")).await;
     nodes[1].call(count, ()).timeout(Duration::from_secs(1)).await?;
     Ok(())
 }

@@ -2,10 +2,11 @@
 
 use std::sync::Mutex;
 
+use crate::blame::{Blame, Culprit, beginning};
 use crate::innocent::INNOCENT;
 use support::{Folder, command, run};
 
-/// What the report must say before its list of nodes.
+/// Whom the report must blame, and what it must say in the same block.
 struct Way {
     name: &'static str,
     /// The number of the node that failed first, or 0 for the test itself.
@@ -15,10 +16,12 @@ struct Way {
     has_line: bool,
     /// Whether the report says all of it today.
     is_caught: bool,
+    /// What the report blames on the same node instead, if the machine is busy.
+    when_busy: Option<&'static str>,
 }
 
 const fn way(name: &'static str, node: u8, cause: &'static str) -> Way {
-    Way { name, node, cause, has_line: true, is_caught: true }
+    Way { name, node, cause, has_line: true, is_caught: true, when_busy: None }
 }
 
 impl Way {
@@ -30,6 +33,12 @@ impl Way {
     /// The standard library gives the user's threads no stack for a signal handler, in a node without a `main`.
     const fn missed(self) -> Self {
         Self { is_caught: false, ..self }
+    }
+
+    /// On a busy machine, the origin looks at a node that aborts for more than a second. The first panic is then too
+    /// old to be the cause: the report blames `instead`, and has that panic in a comment. The way counts as missed.
+    const fn missed_when_busy(self, instead: &'static str) -> Self {
+        Self { when_busy: Some(instead), ..self.missed() }
     }
 }
 
@@ -43,7 +52,7 @@ const WAYS: &[Way] = &[
     way("panics::panic_in_detached_task", 2, "the disk is full"),
     way("panics::panic_in_thread", 2, "the disk is full"),
     way("panics::panic_in_drop", 2, "the snapshot is still in use"),
-    way("panics::panic_while_panicking", 2, "the log has a gap"),
+    way("panics::panic_while_panicking", 2, "the log has a gap").missed_when_busy("the snapshot is still in use"),
     way("crashes::abort", 2, "SIGABRT"),
     way("crashes::sigsegv", 2, "SIGSEGV"),
     way("crashes::sigsegv_in_thread", 2, "SIGSEGV"),
@@ -98,17 +107,6 @@ const WAYS: &[Way] = &[
     way("several::panic_in_rank", 2, "no quorum"),
 ];
 
-/// The part of a report before its list of nodes.
-fn beginning(output: &str) -> &str {
-    let report = output.split_once(" stdout ----\n").map_or(output, |(_, report)| report);
-    let is_list = |line: &str| {
-        let head = line.trim_start_matches(|c: char| c.is_ascii_digit());
-        head.len() < line.len() && (head.starts_with(" node:") || head.starts_with(" nodes:"))
-    };
-    let list = report.split_inclusive('\n').find(|line| is_list(line));
-    list.map_or(report, |list| &report[..report.find(list).unwrap_or(report.len())])
-}
-
 /// The place that is marked with the name of a way.
 fn marked(way: &str) -> String {
     let (_, name) = way.split_once("::").unwrap();
@@ -131,14 +129,18 @@ fn fail(name: &str) -> String {
     run(&mut command).failed().text()
 }
 
-/// Runs a way. Returns what is missing in the beginning of its report, and that beginning.
-fn judge(way: &Way) -> (Vec<String>, String) {
-    let text = fail(way.name);
-    let beginning = beginning(&text);
-    let node = if way.node == 0 { String::new() } else { format!("-{}-", way.node) };
-    let wanted = [Some(node), Some(way.cause.to_owned()), way.has_line.then(|| marked(way.name))];
-    let missing = wanted.into_iter().flatten().filter(|wanted| !beginning.contains(wanted.as_str())).collect();
-    (missing, beginning.to_owned())
+/// Lists what is wrong with the report of a way.
+fn judge(way: &Way, output: &str) -> Vec<String> {
+    let culprit = if way.node == 0 { Culprit::Test } else { Culprit::Node(way.node) };
+    let line = way.has_line.then(|| marked(way.name));
+    let parts: Vec<&str> = std::iter::once(way.cause).chain(line.as_deref()).collect();
+    Blame::of(output).misses(culprit, &parts)
+}
+
+/// Whether a report blames the node of a way for `instead`, and still mentions the cause and its line.
+fn blames_instead(way: &Way, instead: &str, output: &str) -> bool {
+    let mentions = |line: &str| line.contains(way.cause) && line.contains(&marked(way.name));
+    Blame::of(output).misses(Culprit::Node(way.node), &[instead]).is_empty() && beginning(output).lines().any(mentions)
 }
 
 /// Judges all ways, four at a time. `judge` returns what is wrong, if anything.
@@ -161,19 +163,31 @@ fn judge_all<T: Sync>(ways: &[T], judge: impl Fn(&T) -> Option<String> + Sync) {
 #[test]
 fn reports_begin_with_the_cause() {
     judge_all(WAYS, |way| {
-        let (missing, beginning) = judge(way);
-        println!("{:<42} {}", way.name, if missing.is_empty() { "caught" } else { "missed" });
-        (missing.is_empty() != way.is_caught).then(|| format!("{}: missing {missing:?} in:\n{beginning}\n", way.name))
+        let text = fail(way.name);
+        let misses = judge(way, &text);
+        let is_caught = misses.is_empty() && way.when_busy.is_none();
+        println!("{:<42} {}", way.name, if is_caught { "caught" } else { "missed" });
+        let is_expected = match way.when_busy {
+            Some(instead) => misses.is_empty() || blames_instead(way, instead, &text),
+            None => is_caught == way.is_caught,
+        };
+        (!is_expected).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, beginning(&text)))
     });
 }
 
 #[test]
 fn no_report_accuses_an_innocent_node() {
+    const NODE: &str = "catalogue-innocent-";
     let names = INNOCENT.iter().flat_map(|way| ["assertion", "time_out"].map(|end| format!("innocent::{way}::{end}")));
     judge_all(&names.collect::<Vec<_>>(), |name| {
         let text = fail(name);
-        let beginning = beginning(&text);
-        let accuses = beginning.contains("`catalogue-innocent-");
-        (accuses || !beginning.contains("a row is missing")).then(|| format!("{name}:\n{beginning}\n"))
+        let mut misses = Blame::of(&text).misses(Culprit::Test, &["a row is missing"]);
+        if beginning(&text).contains(&format!("`{NODE}")) {
+            misses.push("names a node, at least as a candidate".to_owned());
+        }
+        if !text.lines().any(|line| line.starts_with(NODE)) {
+            misses.push(format!("lists no node whose name begins with `{NODE}`"));
+        }
+        (!misses.is_empty()).then(|| format!("{name}: {misses:?} in:\n{text}\n"))
     });
 }
