@@ -1,18 +1,13 @@
 //! Panics in a node: the message and the place arrive at once, and the backtrace when the test asks for it.
 
+use std::fs;
 use std::panic::{set_hook, take_hook};
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use peer::Call;
 use peer::prelude::*;
 use serde::de::DeserializeOwned;
 use support::*;
-
-/// Less time than a debug build needs to resolve the names of its first backtrace.
-const AT_ONCE: Duration = Duration::from_millis(50);
-
-/// The number of attempts. A busy machine may delay a few of them, but not all.
-const NODES: usize = 20;
 
 for_each_connection! {
     a_panic_is_answered_before_its_backtrace_is_read
@@ -42,40 +37,64 @@ fn traced(connection: Connection) -> StartOptions {
     patient(connection).env([("RUST_BACKTRACE", "1")])
 }
 
-async fn a_panic_is_answered_before_its_backtrace_is_read(connection: Connection) -> peer::Result {
-    is_answered_at_once(traced(connection), |peer| peer.call(explode, ())).await?;
-    // A server with its own `main`.
-    let missing = |peer: &Peer| peer.apply("server", "row", ("none",));
-    is_answered_at_once::<String>(traced(connection).exec(server()), missing).await
+/// An executable that cannot resolve the names of a backtrace until the test allows it.
+///
+/// Before the standard library resolves the first name, it opens `<executable>.dwp` for split debug information. Here
+/// that file is a fifo, so the open blocks.
+struct Gated {
+    executable: PathBuf,
+    gate: Fifo,
 }
 
-async fn is_answered_at_once<R: DeserializeOwned>(
-    options: StartOptions,
+impl Gated {
+    fn new(original: &Path) -> std::io::Result<Self> {
+        let mut gate = Fifo::new();
+        let executable = gate.0.clone();
+        gate.0.as_mut_os_string().push(".dwp");
+        fs::rename(&executable, &gate.0)?;
+        fs::hard_link(original, &executable).or_else(|_| fs::copy(original, &executable).map(drop))?;
+        Ok(Self { executable, gate })
+    }
+
+    /// Fails unless the node is blocked at the gate or arrives there, which proves that it has resolved no name yet.
+    async fn is_still_resolving(&self, peer: &Peer) -> peer::Result {
+        self.gate.open().await;
+        Ok(peer.kill().await?)
+    }
+}
+
+impl Drop for Gated {
+    fn drop(&mut self) {
+        // A file that cannot be removed does not fail the test.
+        let _ = fs::remove_file(&self.executable);
+    }
+}
+
+async fn a_panic_is_answered_before_its_backtrace_is_read(connection: Connection) -> peer::Result {
+    is_answered_first(connection, &std::env::current_exe()?, |peer| peer.call(explode, ())).await?;
+    // A server with its own `main`.
+    is_answered_first::<String>(connection, &server(), |peer| peer.apply("server", "row", ("none",))).await
+}
+
+async fn is_answered_first<R: DeserializeOwned>(
+    connection: Connection,
+    executable: &Path,
     panics: impl Fn(&Peer) -> Call<R>,
 ) -> peer::Result {
-    for _ in 0..NODES {
-        let peer = peer::start_link(options.clone()).await?;
-        if panics(&peer).timeout(AT_ONCE).await.err().unwrap().is_panic() {
-            return Ok(());
-        }
-        peer.kill().await?;
-    }
-    panic!("no panic was answered within {AT_ONCE:?}: {options}");
+    let gated = Gated::new(executable)?;
+    let peer = peer::start_link(traced(connection).exec(gated.executable.clone())).await?;
+    let error = panics(&peer).timeout(DEADLINE).await.err().unwrap();
+    assert!(error.is_panic(), "{error}");
+    gated.is_still_resolving(&peer).await
 }
 
 async fn a_panic_is_printed_before_its_backtrace(connection: Connection) -> peer::Result {
-    for _ in 0..NODES {
-        let peer = peer::start_link(traced(connection)).await?;
-        peer.call(explode_beside, ()).await?;
-        // Enough time to print a line. If it was too short, the next node is tried.
-        tokio::time::timeout(AT_ONCE, printed(&peer, "no quorum")).await.ok();
-        peer.kill().await?;
-        let words = last_words(&peer).await;
-        if words.contains("backtraces.rs:") && words.contains("no quorum") {
-            return Ok(());
-        }
-    }
-    panic!("no panic was printed within {AT_ONCE:?}");
+    let gated = Gated::new(&std::env::current_exe()?)?;
+    let peer = peer::start_link(traced(connection).exec(gated.executable.clone())).await?;
+    peer.call(explode_beside, ()).await?;
+    printed(&peer, "no quorum").await;
+    says(last_words(&peer).await, &["panicked at tests/it/call/backtraces.rs:"]);
+    gated.is_still_resolving(&peer).await
 }
 
 async fn a_printed_backtrace_is_whole_when_its_node_has_stopped(connection: Connection) -> peer::Result {

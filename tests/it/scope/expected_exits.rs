@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use peer::prelude::*;
 use support::*;
+use tokio::signal::unix::{self, SignalKind};
 
 #[remote]
 fn halt(status: i32) {
@@ -91,34 +92,67 @@ fn lead() -> u16 {
     port
 }
 
-/// Exits when it loses its leader, as many servers do.
+/// Prints `last_words` and exits when it loses its leader, as many servers do. A graceful stop waits for that exit.
 #[remote]
 #[expect(clippy::disallowed_methods, reason = "servers do this")]
-fn follow(leader: u16) {
+fn follow(leader: u16, last_words: String) {
     let mut leader = TcpStream::connect((Ipv4Addr::LOCALHOST, leader)).unwrap();
-    std::thread::spawn(move || {
+    let follower = std::thread::spawn(move || {
         assert!(leader.read_exact(&mut [0]).is_err());
-        eprintln!("lost the leader");
+        eprintln!("{last_words}");
         std::process::exit(1);
     });
+    peer::node::on_stop(move || drop(follower.join()));
+}
+
+/// tokio never removes the handler that this installs.
+#[remote]
+async fn ignore_usr1() {
+    drop(unix::signal(SignalKind::user_defined1()).unwrap());
+}
+
+/// The last words of a follower that only the loss of its leader can end.
+const LOST: &str = "lost the leader";
+
+/// Asserts that a driven test passed, and that this many followers exited after they had printed [`LOST`].
+#[track_caller]
+fn followers_exit(test: &str, followers: usize) {
+    let text = support::run(&mut driven!(test)).passed().text();
+    assert_eq!(text.lines().filter(|line| line.ends_with(&format!("| {LOST}"))).count(), followers, "{text}");
+}
+
+#[peer_test(nodes = 7, repeat = 5)]
+#[ignore = "run by `nodes_that_exit_because_others_have_ended`"]
+async fn driven_followers(nodes: Nodes) -> peer::Result {
+    let port = nodes[0].call(lead, ()).await?;
+    // Each of these exits or is halted, whichever comes first.
+    for node in nodes.iter().skip(1) {
+        node.call(follow, (port, "exits before its halt".to_owned())).await?;
+    }
+    // The signal that stops this one has no effect, so it always exits.
+    let last = ct_peer!({ shutdown: Shutdown::Signal(Signal::Usr1, DEADLINE) }).await?;
+    last.call(ignore_usr1, ()).await?;
+    Ok(last.call(follow, (port, LOST.to_owned())).await?)
 }
 
 /// At the end of a test its nodes lose each other. What they do then is no crash.
-#[peer_test(nodes = 8, repeat = 5)]
-async fn nodes_that_exit_because_others_have_ended(nodes: Nodes) -> peer::Result {
-    let port = nodes[0].call(lead, ()).await?;
-    for node in nodes.iter().skip(1) {
-        node.call(follow, (port,)).await?;
-    }
-    Ok(())
+#[test]
+fn nodes_that_exit_because_others_have_ended() {
+    followers_exit("driven_followers", 5);
 }
 
 #[peer_test(nodes = 3, shutdown = Shutdown::Graceful(DEADLINE), repeat = 5)]
-async fn graceful_nodes_that_exit_because_others_have_ended(nodes: Nodes) -> peer::Result {
+#[ignore = "run by `graceful_nodes_that_exit_because_others_have_ended`"]
+async fn driven_graceful_followers(nodes: Nodes) -> peer::Result {
     let port = nodes[0].call(lead, ()).await?;
-    nodes[1].call(follow, (port,)).await?;
-    nodes[2].call(follow, (port,)).await?;
+    nodes[1].call(follow, (port, LOST.to_owned())).await?;
+    nodes[2].call(follow, (port, LOST.to_owned())).await?;
     Ok(())
+}
+
+#[test]
+fn graceful_nodes_that_exit_because_others_have_ended() {
+    followers_exit("driven_graceful_followers", 2 * 5);
 }
 
 /// Panics when the end of the test breaks the barrier. A graceful stop waits for that panic.
