@@ -116,7 +116,8 @@ async fn exceptions_are_errors() -> peer::Result {
 
 #[peer_test]
 async fn links_and_monitors_report_a_killed_node() -> peer::Result {
-    let node = erlang::node().start().await?;
+    // Silence never ends a connection of this node, so only the closed socket can report the kill.
+    let node = erlang::node().ticktime(peer::UNLIMITED).start().await?;
     let beam = beam(&node, "killed", &[]).await?;
     let mut process = node.process();
     let rex: Pid = node.call(&beam.name, "erlang", "whereis", &(Atom::new("rex"),)).await?;
@@ -141,11 +142,9 @@ async fn links_and_monitors_report_a_killed_node() -> peer::Result {
     assert_eq!(process.receive::<Term>(DEADLINE).await?.to_string(), "{down,bye}");
     assert_eq!(process.receive::<Term>(DEADLINE).await?.to_string(), "{exit,bye}");
 
-    let killed = Instant::now();
     beam.process.kill().await?;
     let down = nodes.next(DEADLINE).await?;
     assert!(matches!(&down, NodeEvent::Down { node, .. } if *node == *beam.name), "{down:?}");
-    assert!(killed.elapsed() < Duration::from_secs(1), "{:?}", killed.elapsed());
     let reason = atom("noconnection");
     let mut signals = [process.signal(DEADLINE).await?, process.signal(DEADLINE).await?];
     signals.sort_by_key(|signal| matches!(signal, Signal::Down { .. }));
@@ -271,7 +270,8 @@ async fn large_messages_and_silence_keep_the_connection() -> peer::Result {
     // A node that stops is lost after its ticktime.
     let paused = Instant::now();
     beam.process.pause().await?;
-    assert!(matches!(nodes.next(DEADLINE).await?, NodeEvent::Down { .. }));
+    let down = nodes.next(DEADLINE).await?;
+    assert!(matches!(&down, NodeEvent::Down { reason, .. } if reason.contains("silent for 4s")), "{down:?}");
     assert!(paused.elapsed() < ticktime * 3 / 2, "{:?}", paused.elapsed());
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! Erlang nodes as peers of a Rust origin, over each connection.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peer::erlang::{Atom, Charlist, Class, Erlang, Pid, Term};
 use peer::prelude::*;
 use serde::Deserialize;
 use support::installed::installed;
-use support::{command, run};
+use support::{DEADLINE, command, refused, run};
 
 mod data;
 mod hangs;
@@ -200,11 +200,11 @@ async fn an_end_has_its_status_and_its_slogan() -> peer::Result {
 #[peer_test(weight = 3)]
 async fn a_boot_that_fails_says_why_at_once() -> peer::Result {
     for connection in CONNECTIONS {
-        let begun = Instant::now();
         let options = erlang(connection).erlang(Erlang::new().flags(["-boot", "no_such_boot_file"]));
-        let error = peer::start_link(options).await.unwrap_err();
-        assert!(error.is_boot_failed() && error.to_string().contains("no_such_boot_file"), "{error}");
-        assert!(begun.elapsed() < Duration::from_secs(10));
+        // The boot has no time-out, so only the exit of the node can end it.
+        let error = refused(peer::start_link(options.wait_boot(WaitBoot::For(peer::UNLIMITED)))).await;
+        assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
+        assert!(error.to_string().contains("no_such_boot_file"), "{error}");
         let error = peer::start_link(erlang(connection).erlang(Erlang::new().app("no_such_app"))).await.unwrap_err();
         assert!(error.is_boot_failed() && error.to_string().contains("application `no_such_app`"), "{error}");
     }
@@ -298,11 +298,12 @@ async fn nothing_survives_a_killed_origin() -> peer::Result {
         origin.call(start_marked, (u8::try_from(connection)?, mark.clone())).timeout(Duration::from_secs(30)).await?;
         assert!(marked(&mark).len() >= 3, "{:?}", marked(&mark));
         origin.kill().await?;
-        let killed = Instant::now();
-        while !marked(&mark).is_empty() {
-            assert!(killed.elapsed() < Duration::from_secs(1), "{:?}", marked(&mark));
-            tokio::task::yield_now().await;
-        }
+        // None of these processes ends by itself within the deadline, and the scope of this test is still open.
+        peer::eventually(DEADLINE, async || match marked(&mark) {
+            left if left.is_empty() => Ok(()),
+            left => Err(format!("still running: {left:?}")),
+        })
+        .await?;
     }
     Ok(())
 }
