@@ -9,7 +9,7 @@ use std::process::Command;
 const WORKFLOW: &str = include_str!("../../../../docs/src/ci.md");
 const UPLOADED: &str = "target/peer-dumps";
 
-/// A copy of this workspace. Its directory `cache` stays between runs.
+/// A workspace with a copy of `server`. Its directory `cache` stays between runs.
 struct Checkout(PathBuf);
 
 impl Checkout {
@@ -18,8 +18,10 @@ impl Checkout {
         fs::create_dir_all(checkout.0.join("cache")).unwrap();
         checkout.prepare(
             r#"find . -mindepth 1 -maxdepth 1 ! -name cache -exec rm -r {} +
-            cp -r "$SOURCE"/Cargo.* "$SOURCE/server" "$SOURCE/tests" .
+            cp -r "$SOURCE/../Cargo.lock" "$SOURCE/server" .
+            echo 'workspace = { members = ["server"], resolver = "3" }' > Cargo.toml
             sed -i "s|path = \"|&$SOURCE/server/|" server/Cargo.toml
+            cargo update --workspace --quiet
             mkdir .cargo"#,
         );
         checkout
