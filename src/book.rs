@@ -1,4 +1,4 @@
-//! The pages of the book as doc tests.
+//! The pages of the book and the documentation of the macros as doc tests.
 
 macro_rules! pages {
     ($($name:ident: $page:literal)*) => {
@@ -35,4 +35,25 @@ pages! {
     histories: "histories.md"
     nemesis: "nemesis.md"
     network: "network.md"
+}
+
+macro_rules! macros {
+    ($($name:ident)*) => {
+        $(
+            #[doc = include_str!(concat!("../peer-macros/src/docs/", stringify!($name), ".md"))]
+            mod $name {}
+        )*
+    };
+}
+
+macros! {
+    remote
+    peer_test
+    peer_group
+    init_per_group
+    end_per_group
+    init_per_testcase
+    end_per_testcase
+    init_per_suite
+    end_per_suite
 }

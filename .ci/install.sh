@@ -1,0 +1,117 @@
+# shellcheck shell=bash
+# Installs what the steps of .ci/run need, unless it is there. .ci/run sources this file, and gives it `run`.
+
+cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}
+
+# from_debian [PACKAGE..]
+from_debian() {
+    [ $# -gt 0 ] || return 0
+    run 3m env DEBIAN_FRONTEND=noninteractive apt-get -q update
+    run 10m env DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends install "$@"
+}
+
+# from_conda PREFIX PACKAGE..
+from_conda() {
+    run 10m micromamba create --quiet --yes --prefix "$1" --channel conda-forge "${@:2}"
+}
+
+install_linker() {
+    command -v cc >/dev/null || from_debian gcc libc6-dev
+}
+
+install_nextest() {
+    cargo nextest --version >/dev/null 2>&1 || run 30m cargo install --quiet --locked cargo-nextest
+}
+
+install_redis() {
+    local missing=()
+    command -v redis-server >/dev/null || missing+=(redis-server)
+    command -v redis-cli >/dev/null || missing+=(redis-tools)
+    command -v redis-sentinel >/dev/null || missing+=(redis-sentinel)
+    from_debian "${missing[@]}"
+}
+
+# The programs that read our workflows, our JavaScript and our licenses.
+install_readers() {
+    export PATH=$PATH:$cache/peer-readers/bin
+    [ -x "$cache/peer-readers/bin/cargo-deny" ] || from_conda "$cache/peer-readers" actionlint biome=2.4 cargo-deny
+}
+
+install_linters() {
+    local missing=()
+    command -v tsc >/dev/null || missing+=(node-typescript nodejs)
+    command -v shellcheck >/dev/null || missing+=(shellcheck)
+    from_debian "${missing[@]}"
+    install_readers
+}
+
+install_oldest_rust() {
+    local version
+    version=$(sed -nE 's/^rust-version = "(.*)"/\1/p' Cargo.toml)
+    export OLDEST_RUST=$cache/peer-rust-$version
+    [ -x "$OLDEST_RUST/bin/rustc" ] || from_conda "$OLDEST_RUST" "rust=$version"
+}
+
+# Debian has no servers of Kubernetes. tests/disks needs this etcd, which loses a write, beside Debian's fixed one.
+install_kubernetes() {
+    local prefix=$cache/peer-kubernetes
+    export PATH=$PATH:$prefix/bin
+    [ ! -x "$prefix/bin/kubelet" ] || return 0
+    from_conda "$prefix" etcd=3.4.16 kubernetes-{server,node,client}=1.34
+}
+
+# Debian's packages start no daemon where there is no init system.
+start_docker() {
+    docker info >/dev/null 2>&1 && return 0
+    dockerd >/dev/null 2>&1 &
+    run 1m sh -c 'until docker info >/dev/null 2>&1; do sleep 0.2; done'
+}
+
+# Two newer releases of Erlang, from newer releases of Debian, both at once.
+unpack_debians() {
+    run 15m xargs --max-args=1 --max-procs=2 tests/erlang/debian <<<"trixie sid"
+}
+
+# Everything that the tests with real programs use. `CI` makes them fail without it.
+install_programs() {
+    local missing=()
+    command -v erl >/dev/null || missing+=(erlang-base)
+    command -v ct_run >/dev/null || missing+=(erlang-common-test)
+    compgen -G '/usr/lib/erlang/lib/common_test-*/include/ct.hrl' >/dev/null || missing+=(erlang-dev)
+    compgen -G '/usr/lib/erlang/lib/tools-*' >/dev/null || missing+=(erlang-tools)
+    command -v elixir >/dev/null || missing+=(elixir)
+    command -v chromium >/dev/null || missing+=(chromium)
+    command -v rebar3 >/dev/null || missing+=(rebar3)
+    command -v debootstrap >/dev/null || missing+=(debootstrap)
+    command -v sqlite3 >/dev/null || missing+=(sqlite3)
+    command -v tshark >/dev/null || missing+=(tshark)
+    [ -x /usr/bin/etcd ] || missing+=(etcd-server)
+    command -v gdb >/dev/null || missing+=(gdb)
+    command -v xmllint >/dev/null || missing+=(libxml2-utils)
+    command -v git >/dev/null || missing+=(git)
+    command -v ip >/dev/null || missing+=(iproute2)
+    command -v ssh >/dev/null || missing+=(openssh-client)
+    [ -x /usr/sbin/sshd ] || missing+=(openssh-server)
+    command -v docker >/dev/null || missing+=(docker.io)
+    command -v podman >/dev/null || missing+=(podman)
+    command -v runc >/dev/null || missing+=(runc)
+    command -v containerd >/dev/null || missing+=(containerd)
+    command -v openssl >/dev/null || missing+=(openssl)
+    command -v zstd >/dev/null || missing+=(zstd)
+    [ -d /usr/share/doc/busybox-static ] || missing+=(busybox-static)
+    [ -x /usr/sbin/munged ] || missing+=(munge)
+    [ -x /usr/sbin/slurmctld ] || missing+=(slurmctld)
+    [ -x /usr/sbin/slurmd ] || missing+=(slurmd)
+    command -v srun >/dev/null || missing+=(slurm-client)
+    # Debian keeps its versions side by side, and out of PATH.
+    command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
+    from_debian "${missing[@]}"
+    install_redis
+    install_nextest
+    install_kubernetes
+    install_readers
+    [ -x "$cache/peer-readers/bin/cargo2junit" ] ||
+        run 5m cargo install --quiet --locked --debug --root "$cache/peer-readers" cargo2junit
+    start_docker
+    unpack_debians
+}

@@ -1,0 +1,49 @@
+# Runs the steps of `.ci/run` as parallel jobs, and `.ci/run all` once a week and on request.
+name: Linux
+on:
+  push:
+  pull_request:
+  workflow_dispatch:
+  schedule:
+    - cron: "17 3 * * 1"
+permissions:
+  contents: read
+
+jobs:
+  run:
+    name: ${{ matrix.steps }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # The steps of one job share a build.
+        steps: >-
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["all"]'
+          || '["lint", "test", "survival ui", "programs", "consumers compatibility", "platforms"]') }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    # The steps need Debian and root, and start namespaces and containers. tests/ui expects the messages of this Rust.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /var/lib/docker --volume /var/lib/containers
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # `compatibility` builds earlier releases.
+          fetch-depth: 0
+      - run: git config --system --add safe.directory '*'
+      - run: rustup component add clippy rustfmt
+      - uses: taiki-e/install-action@nextest
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.steps }}
+      - run: .ci/run ${{ matrix.steps }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: peer-dumps ${{ matrix.steps }}
+          path: target/**/peer-dumps
+          if-no-files-found: ignore
