@@ -14,6 +14,8 @@ pub(crate) fn broken_links() -> Violations {
             let (path, heading) = link.split_once('#').unwrap_or((link, ""));
             let target = match path {
                 _ if path.contains(':') => continue,
+                // The documentation of a macro links to items, which rustdoc checks.
+                _ if page.path.starts_with("peer-macros/src/") && path.starts_with("macro@") => continue,
                 "" => page.path.clone(),
                 _ => beside(&page.path, path),
             };
