@@ -5,6 +5,8 @@ pub(crate) mod codec;
 pub(crate) mod eventually;
 pub(crate) mod ip;
 pub(crate) mod mailbox;
+pub(crate) mod observation;
 pub(crate) mod options;
 pub(crate) mod owner;
 pub(crate) mod unexpected_exit;
+pub(crate) mod verdict;

@@ -1,5 +1,6 @@
 //! Diagnostics: errors, panics, exit reasons and stack frames.
 
+pub(crate) mod caveat;
 pub(crate) mod error;
 pub(crate) mod failure;
 pub(crate) mod fault_band;

@@ -39,7 +39,7 @@ pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::observe;
 pub use key_value::{KeyValue, KeyValueInput};
-pub(crate) use log::Recording;
+pub(crate) use log::{HistoryOwner, Recording};
 pub use model::Model;
 pub use registers::{RegisterInput, RegisterOutput, Registers};
 pub use set::{Set, SetInput};

@@ -1,6 +1,7 @@
 //! Injects a seeded schedule of faults beside a workload. See [`Nemesis`].
 
 mod builder;
+mod crash_watch;
 mod fault;
 pub(crate) mod file;
 mod inject;
@@ -14,4 +15,4 @@ pub use builder::Nemesis;
 pub use fault::Fault;
 pub(crate) use schedule::Schedule;
 pub(crate) use settings::{SCHEDULE_FILE, shrink_limit};
-pub(crate) use trial::{Played, Trial};
+pub(crate) use trial::{Played, Trial, watch_histories};

@@ -6,50 +6,60 @@ mod address;
 mod backtraces;
 mod barrier;
 mod boot;
-mod boot_error;
+mod boot_result;
 mod call;
+mod condition;
 mod connection;
+mod console;
 mod control;
 mod crash_site;
 mod describe;
 #[cfg(feature = "faults")]
 pub(crate) mod disk;
+mod down;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang/none.rs")]
 pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]
 mod erlang_peer;
 mod executable;
-mod faults;
 #[cfg(feature = "harness")]
 mod footprint;
 mod handle;
 mod heartbeat;
+mod identity;
+mod incarnation;
+mod kind;
 pub(crate) mod last_output;
 mod leaks;
+mod life;
 mod lifecycle;
 mod line_wait;
+mod link;
 mod output;
+mod pause;
 mod peer;
 mod pending_calls;
 mod post_mortem;
 mod readiness;
 mod release;
 mod send;
-mod shared;
-mod status;
+mod state_machine;
+mod stopping;
 mod timeline;
 
 pub(crate) use backtraces::attach;
 pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
+pub(crate) use condition::look_for_end;
 pub(crate) use describe::{Description, Snapshot};
 #[cfg(feature = "harness")]
 pub(crate) use footprint::Footprint;
 pub(crate) use handle::{Adopter, AfterRestart, Handle};
+pub(crate) use incarnation::Incarnation;
 pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line_wait::{LinePattern, LineWait};
 pub use output::Line;
 pub use peer::Peer;
-pub(crate) use shared::{How, PeerShared};
+pub(crate) use send::post;

@@ -3,10 +3,13 @@
 //! The modules `origin` and `node` do not know scopes. They know only these traits.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use crate::api::barrier::BarrierGate;
 use crate::api::mailbox::Message;
+use crate::api::observation::Observations;
 use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::caveat::Caveat;
 use crate::diag::fault_band::FaultBand;
 use crate::diag::leak::Leak;
 use crate::diag::reason::Reason;
@@ -34,11 +37,14 @@ pub(crate) enum PeerEvent<'a> {
     /// A caller received a panic from this location.
     PanicReceived(&'a str),
     /// It is linked with `PeerDown::Crash`, and ended unexpectedly. The text is a report about it.
-    Crashed(String),
-    /// It is down: its full name, the reason and its last output.
-    Down { node: &'a str, reason: &'a Reason, output: &'a str },
+    Crashed { report: String, at: Instant, is_trap: bool },
+    /// Something may make a pass prove less than it seems to.
+    Caveat(Caveat),
+    /// It is down: its full name, the reason and its last output. A barrier that breaks adds to `observations`.
+    Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
 }
 
-pub(crate) trait Owner: PeerEvents + BarrierGate {}
-
-impl<T: PeerEvents + BarrierGate> Owner for T {}
+pub(crate) trait Owner: PeerEvents + BarrierGate {
+    /// Whether an error that the calling code receives now reaches the test.
+    fn errors_reach_test(&self) -> bool;
+}

@@ -1,53 +1,72 @@
-//! Unexpected exits of peers: crashes, and graceful stops that failed.
+//! The record of a process that ended without a request, or failed while it was stopping.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
 use std::time::Instant;
 
+use crate::api::observation::Observations;
 use crate::api::options::Crashes;
-use crate::diag::reason::Reason;
+use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
 
-/// The end of a linked peer that the test did not request, or not in this way.
+/// The end of a peer that the test did not request, or not in this way.
 #[derive(Debug)]
 pub(crate) struct UnexpectedExit {
     /// The name of the peer.
     pub(crate) node: String,
-    pub(crate) reason: Reason,
-    /// The part of its last output that explains the reason.
+    pub(crate) ending: Ending,
+    /// The part of its last output that explains the end.
     pub(crate) explanation: Option<String>,
+    /// When the process began to end.
     pub(crate) at: Instant,
-    /// Whether the peer was being stopped gracefully.
-    pub(crate) was_stopping: bool,
-    /// What this exit means for a passing test, if the options of the peer decide that.
+    pub(crate) is_tool: bool,
+    /// The policy for crashes, if the options of the peer set one.
     pub(crate) policy: Option<Crashes>,
-    /// Whether the test knows about it, for example because a call failed with it or the test read the state.
-    is_known: AtomicBool,
+    pub(crate) observations: Arc<Observations>,
 }
 
 impl UnexpectedExit {
-    /// The exit of the peer `node` at this moment, without an explanation and without a policy.
-    pub(crate) fn new(node: &str, reason: Reason) -> Self {
-        let (node, is_known) = (node.to_owned(), AtomicBool::new(false));
-        Self { node, reason, explanation: None, at: Instant::now(), was_stopping: false, policy: None, is_known }
+    /// The verdict at `time`. `scope_end` is when the scope of the peer began to end, and `default` the policy of its
+    /// test.
+    pub(crate) fn verdict(&self, time: Instant, scope_end: Option<Instant>, default: Crashes) -> Verdict {
+        verdict::judge(Facts {
+            ending: &self.ending,
+            is_tool: self.is_tool,
+            is_late: scope_end.is_some_and(|end| self.at > end),
+            observed: &self.observations.until(time),
+            policy: self.policy.unwrap_or(default),
+        })
     }
 
     pub(crate) fn is_crash(&self) -> bool {
-        self.reason != Reason::Exited(0)
+        self.ending.cause() != Cause::Finished
     }
 
-    pub(crate) fn learn(&self) {
-        self.is_known.store(true, Ordering::Release);
+    pub(crate) fn was_stopping(&self) -> bool {
+        self.ending.cause() == Cause::FailedStop
     }
 
-    pub(crate) fn is_known(&self) -> bool {
-        self.is_known.load(Ordering::Acquire)
+    /// Whether this exit can explain a failure at `time`: it came earlier, and the test did not know of it.
+    pub(crate) fn may_explain(&self, time: Instant) -> bool {
+        let observed = self.observations.until(time);
+        let facts = Facts {
+            ending: &self.ending,
+            is_tool: self.is_tool,
+            is_late: false,
+            observed: &observed,
+            policy: Crashes::Fail,
+        };
+        let is_unknown = match self.is_crash() {
+            true => verdict::judge(facts) == Verdict::Fails,
+            false => observed.iter().all(|seen| *seen == Observation::Output),
+        };
+        self.at <= time && is_unknown
     }
 }
 
 /// Formats the exit in one line.
 impl fmt::Display for UnexpectedExit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.was_stopping { "did not stop gracefully" } else { "went down" };
-        write!(f, "`{}` {what}: {}", self.node, self.reason.explained(self.explanation.as_deref()))
+        let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
+        write!(f, "`{}` {what}: {}", self.node, self.ending.exit.explained(self.explanation.as_deref()))
     }
 }

@@ -17,6 +17,8 @@ pub struct PowerLoss {
     /// The files that could lose nothing, since they were written synchronously.
     pub(super) exempt: Vec<PathBuf>,
     had_files: bool,
+    /// Whether the node has ever synced anything in its directory.
+    pub(crate) has_synced: bool,
 }
 
 /// What one file or directory has lost: bytes, a change of its name, or both.
@@ -47,7 +49,7 @@ pub(super) enum NameChange {
 impl PowerLoss {
     pub(super) fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
         files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
-        Self { files, exempt: Vec::new(), had_files }
+        Self { files, exempt: Vec::new(), had_files, has_synced: false }
     }
 
     /// Returns the number of bytes that all files have lost.

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use super::declare::Test;
 use super::outcome::{AttemptOutcome, Blocked, Verdict};
-use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::leak::Leak;
 use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
@@ -76,8 +75,8 @@ impl Finished {
 pub(crate) enum Note {
     /// The peers of a test or a group leaked a process, which was killed.
     Leaked(Leak),
-    /// A linked peer of a test crashed, and the test did not notice.
-    Crashed(Arc<UnexpectedExit>),
+    /// A pass proves less than it seems to. Even nextest shows this line.
+    Caveat(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
     /// A blocked thread of a test or of a group's hooks was abandoned.

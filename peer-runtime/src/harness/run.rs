@@ -3,6 +3,7 @@
 mod attempt;
 mod booting;
 mod cancel;
+mod caveats;
 mod group_scope;
 mod nemesis;
 mod options;

@@ -11,6 +11,7 @@ use rand::{RngExt, SeedableRng};
 use super::checker::Checker;
 use super::log::SharedLog;
 use super::operation::Outcome;
+use crate::api::observation::{Consuming, Poller};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
 use crate::util::{io_thread, truncate};
@@ -94,7 +95,9 @@ impl<C: Checker> Client<C> {
 
     /// Records the beginning of an operation. Send the request afterwards, and record its outcome with the result.
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
-        Invocation { index: self.0.log.lock().begin(self.0.rank, key, input), client: self.clone() }
+        let mut log = self.0.log.lock();
+        let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());
+        Invocation { index: log.begin(self.0.rank, key, input), client: self.clone(), _consuming }
     }
 
     pub(super) async fn record<T, E: Display>(
@@ -104,8 +107,10 @@ impl<C: Checker> Client<C> {
         request: impl Future<Output = Result<T, E>>,
         output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
-        let invocation = self.invoke(key, input);
-        match io_thread::within(Deadline::of_user(self.0.timeout), request).await {
+        let send =
+            async { (self.invoke(key, input), io_thread::within(Deadline::of_user(self.0.timeout), request).await) };
+        let (invocation, reply) = Poller::Library.runs(send).await;
+        match reply {
             Some(Ok(reply)) => {
                 invocation.ok(output(&reply));
                 return Some(reply);
@@ -153,6 +158,8 @@ impl<C: Checker> fmt::Debug for Client<C> {
 pub struct Invocation<C: Checker> {
     client: Client<C>,
     index: usize,
+    /// The errors of the request go into the history, so they excuse no crash.
+    _consuming: Option<Consuming>,
 }
 
 impl<C: Checker> Invocation<C> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, fs, io};
 
 use tokio::sync::oneshot;
@@ -14,8 +14,9 @@ use tokio::sync::oneshot;
 use super::checker::{Checker, Op};
 use super::client::Client;
 use super::file;
-use super::log::{Log, Recording, SharedLog};
+use super::log::{HistoryOwner, Log, Recording, SharedLog};
 use super::verdict::{self, Limits, Verdict};
+use crate::api::observation::Poller;
 use crate::diag::failure::{Failure, Result};
 use crate::util::mutex::Mutex;
 use crate::util::{io_thread, threads};
@@ -26,8 +27,8 @@ const INTERVAL: Duration = Duration::from_millis(10);
 const AFTER_ERROR: Duration = Duration::from_millis(100);
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20 };
 
-/// Receives each new history on the thread that creates it. Returns when the test of that thread started.
-type Observer = fn(Arc<dyn Recording>) -> Option<Instant>;
+/// Receives each new history on the thread that creates it. Returns the test of that thread.
+type Observer = fn(Arc<dyn Recording>) -> Option<HistoryOwner>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
@@ -37,6 +38,8 @@ pub(crate) fn observe(observer: Observer) {
 }
 
 /// The operations of concurrent clients, with their times and outcomes. Clones share the operations.
+///
+/// A test that passes without a [`check`](Self::check) of all operations prints a line that says so.
 ///
 /// If the test fails, its bundle has the history as `history.txt` and, for [`load`](Self::load), as `history.bin`.
 ///
@@ -74,9 +77,10 @@ impl<C: Checker> History<C> {
         static CREATED: AtomicUsize = AtomicUsize::new(0);
         let is_new = operations.is_empty();
         let log = Arc::new(Mutex::new(Log::new(operations)));
-        if let Some(start) = OBSERVER.get().and_then(|observer| observer(log.clone())).filter(|_| is_new) {
+        if let Some(owner) = OBSERVER.get().and_then(|observer| observer(log.clone())).filter(|_| is_new) {
             let mut log = log.lock();
-            log.offset = log.since - start;
+            log.offset = log.since - owner.since;
+            log.owner = Some(owner);
         }
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         Self { log, number, timeout: TIMEOUT, interval: INTERVAL, limits: LIMITS }
@@ -116,11 +120,12 @@ impl<C: Checker> History<C> {
         let running = Arc::new(());
         self.log.lock().workload = Arc::downgrade(&running);
         let mut all: Vec<_> = (0..count).map(|rank| Box::pin(self.repeat(self.client(rank), &round))).collect();
-        poll_fn(|cx| {
+        let poll_all = poll_fn(|cx| {
             all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
-        })
-        .await
+        });
+        // A round cannot return an error to the test.
+        Poller::Library.runs(poll_all).await
     }
 
     async fn repeat(&self, client: Client<C>, round: &impl AsyncFn(Client<C>)) {
@@ -157,7 +162,8 @@ impl<C: Checker> History<C> {
     pub fn verdict(&self) -> Verdict {
         // A copy, since the report of a test that times out during the search needs the lock.
         let (operations, offset) = {
-            let log = self.log.lock();
+            let mut log = self.log.lock();
+            log.begin_check();
             (log.operations.clone(), log.offset)
         };
         let checked = verdict::decide::<C>(&operations, self.limits, offset);

@@ -8,8 +8,17 @@ use super::checker::{Checker, Op};
 use super::operation::{Operation, Outcome};
 use super::verdict::Verdict;
 use super::{explain, file};
+use crate::api::observation::Consumers;
+use crate::diag::caveat::{Caveat, Caveats, Doubt};
 use crate::diag::span::Span;
 use crate::util::mutex::Mutex;
+
+/// The test or group that a history belongs to.
+pub(crate) struct HistoryOwner {
+    pub(crate) since: Instant,
+    pub(crate) consumers: Arc<Consumers>,
+    pub(crate) caveats: Arc<Caveats>,
+}
 
 pub(super) struct Log<C: Checker> {
     pub(super) since: Instant,
@@ -24,6 +33,10 @@ pub(super) struct Log<C: Checker> {
     pub(super) workload: Weak<()>,
     /// The last verdict, and its counterexample.
     pub(super) checked: Option<(Verdict, Vec<Span>)>,
+    /// `None` outside a test, and for a loaded history.
+    pub(super) owner: Option<HistoryOwner>,
+    /// Stands while there are operations that no check has seen.
+    unchecked: Option<Caveat>,
 }
 
 pub(super) type SharedLog<C> = Arc<Mutex<Log<C>>>;
@@ -39,6 +52,8 @@ impl<C: Checker> Log<C> {
             last_unique: 0,
             workload: Weak::new(),
             checked: None,
+            owner: None,
+            unchecked: None,
         }
     }
 
@@ -50,9 +65,18 @@ impl<C: Checker> Log<C> {
 
     /// Returns the index of the new operation.
     pub(super) fn begin(&mut self, client: usize, key: &str, input: C::Input) -> usize {
+        if let (None, Some(owner)) = (&self.unchecked, &self.owner) {
+            let doubt = Doubt::UncheckedHistory { was_checked_before: self.checked.is_some() };
+            self.unchecked = Some(owner.caveats.raise(doubt));
+        }
         let (begin, outcome) = (self.now(), Outcome::Unknown(String::new()));
         self.operations.push(Operation { client, key: key.to_owned(), input, begin, end: begin, outcome });
         self.operations.len() - 1
+    }
+
+    /// Records that a check reads all operations so far.
+    pub(super) fn begin_check(&mut self) {
+        self.unchecked.take().inspect(Caveat::withdraw);
     }
 
     pub(super) fn end(&mut self, index: usize, outcome: Outcome<C::Output>) {

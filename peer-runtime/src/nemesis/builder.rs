@@ -18,6 +18,7 @@ use super::player::{Finder, Player, error};
 use super::trial::{Played, Trial};
 use super::{file, settings};
 use crate::api::eventually::Look;
+use crate::api::observation::Poller;
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::failure::{Failure, Result};
 use crate::origin::Peer;
@@ -133,14 +134,18 @@ impl<'a> Nemesis<'a> {
         Self { schedule: Some(text.into()), ..self }
     }
 
-    /// Runs `workload` beside the faults, and drops it after the last gap. Then all faults are healed and all nodes run.
+    /// Runs `workload` beside the faults, and drops it after the last gap. Then all faults are healed.
     ///
     /// The faults and gaps add up to `duration`, or to more if each fault needs that to run once. Restarts and recovery
-    /// come on top, so leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns.
+    /// come on top, so leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns;
+    /// a test that then passes prints a line for each fault that never ran.
+    ///
+    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. Such a node takes no fault
+    /// until the workload restarts it.
     ///
     /// # Errors
     /// - the error of the workload, or the workload ended before the first fault
-    /// - a node went down by itself, or did not restart
+    /// - one of its nodes crashed, even if the test observed that, or did not restart
     /// - no operation succeeded, or no node had a role, during the time for [`recovery`](Self::recovery)
     /// - no power loss found a file in the directory of its node
     /// - a fault that this test cannot inject, a damaged schedule, or an invalid variable; then nothing runs
@@ -150,7 +155,7 @@ impl<'a> Nemesis<'a> {
         let failure = move |error: Error| Failure::from(error).located(caller);
         async move {
             let (player, played) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
-            let mut playing = pin!(player.play(&player.trial.played.get_or_init(|| played).schedule));
+            let mut playing = pin!(Poller::Library.runs(player.play(player.trial.played.get_or_init(|| played))));
             tokio::select! {
                 // The clients start before the player asks for their progress.
                 biased;
@@ -174,7 +179,7 @@ impl<'a> Nemesis<'a> {
         if self.nodes.is_empty() {
             return Err("it has no nodes".into());
         }
-        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), had_files: Default::default() };
+        let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), losses: Default::default() };
         let roles = std::mem::take(&mut self.roles);
         let player = Player { cluster, roles, recovery: self.recovery, trial, stop: watch::channel(false).0 };
         self.choose(&player, duration).map(|played| (player, played))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::schedule::{Action, Step, Target};
 use crate::diag::error::Error;
 use crate::diag::fault_band::FaultBand;
+use crate::disk::PowerLoss;
 use crate::origin::Peer;
 use crate::scope::Scope;
 use crate::scope::network::{Net, NetFault};
@@ -16,8 +17,15 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Peer>,
     pub(super) scope: Scope,
     pub(super) net: Option<Net>,
-    /// For each power loss, whether the node had a file in its directory.
-    pub(super) had_files: Arc<Mutex<Vec<bool>>>,
+    /// Set by the first power loss.
+    pub(super) losses: Arc<Mutex<Option<Losses>>>,
+}
+
+/// What any power loss so far has met.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Losses {
+    pub(super) had_files: bool,
+    pub(super) had_syncs: bool,
 }
 
 impl Cluster {
@@ -48,13 +56,13 @@ impl Cluster {
         self.nodes.iter().all(|node| node.options().disk)
     }
 
-    /// Injects the fault into `hit`, waits for `lasting`, and heals it.
-    pub(super) async fn inject(&self, step: &Step, hit: &[Peer], lasting: impl Future) -> Result<(), Error> {
+    /// Injects the fault into `hit`, waits for `lasting`, and heals it. Returns false if all these nodes were down.
+    pub(super) async fn inject(&self, step: &Step, hit: &[Peer], lasting: impl Future) -> Result<bool, Error> {
         let Some(fault) = self.of_network(step.action, hit).await? else {
             return self.of_nodes(step, hit, lasting).await;
         };
         lasting.await;
-        fault.heal().await
+        fault.heal().await.map(|()| true)
     }
 
     /// Begins a network fault, which has its own band. Returns nothing for other faults.
@@ -76,7 +84,12 @@ impl Cluster {
         Step { action, target, .. }: &Step,
         hit: &[Peer],
         lasting: impl Future,
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
+        // A node that has left, or that the workload has ended, stays down.
+        let hit: &Vec<_> = &hit.iter().filter(|node| !node.current().life.is_down()).cloned().collect();
+        if hit.is_empty() {
+            return Ok(false);
+        }
         let names: Vec<_> = hit.iter().map(|node| node.name().to_owned()).collect();
         let text = match target {
             Target::All => format!("{action} all"),
@@ -88,20 +101,26 @@ impl Cluster {
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);
         }
-        let begun = at_once(hit, |node| begin(*action, node, Arc::clone(&self.had_files))).await;
+        let (struck, begun) = at_once(hit, |node| begin(*action, node, Arc::clone(&self.losses))).await;
         if begun.is_ok() {
             lasting.await;
         }
-        let ended = at_once(hit, |node| end(*action, node)).await;
+        let (_, ended) = at_once(&struck, |node| end(*action, node)).await;
         band.end();
-        begun.and(ended)
+        begun.and(ended).map(|()| !struck.is_empty())
     }
 }
 
-async fn begin(action: Action, node: Peer, had_files: Arc<Mutex<Vec<bool>>>) -> Result<(), Error> {
+async fn begin(action: Action, node: Peer, losses: Arc<Mutex<Option<Losses>>>) -> Result<(), Error> {
+    let record = |loss: PowerLoss| {
+        let mut losses = losses.lock();
+        let losses = losses.get_or_insert_default();
+        losses.had_files |= loss.had_files();
+        losses.had_syncs |= loss.has_synced;
+    };
     match action {
         Action::Pause => node.pause().await,
-        Action::PowerOff => node.power_off().await.map(|loss| had_files.lock().push(loss.had_files())),
+        Action::PowerOff => node.power_off().await.map(record),
         Action::DelaySyncs(delay) => node.disk().delay_syncs(delay).await,
         _ => node.kill().await,
     }
@@ -111,19 +130,31 @@ async fn end(action: Action, node: Peer) -> Result<(), Error> {
     match action {
         Action::Pause => node.resume().await,
         Action::DelaySyncs(_) => node.disk().heal().await,
+        // The workload may have restarted it.
+        _ if !node.current().life.is_down() => Ok(()),
         _ => node.restart().await,
     }
 }
 
-/// Acts on all nodes concurrently: a node may not become ready without the others. Returns the first error.
-async fn at_once<F>(nodes: &[Peer], act: impl Fn(Peer) -> F) -> Result<(), Error>
+/// Acts on all nodes concurrently: a node may not become ready without the others. Returns the nodes on which that
+/// succeeded, and the first error.
+async fn at_once<F>(nodes: &[Peer], act: impl Fn(Peer) -> F) -> (Vec<Peer>, Result<(), Error>)
 where
     F: Future<Output = Result<(), Error>> + Send + 'static,
 {
-    let mut pending: Pending<_> = nodes.iter().map(|node| Box::pin(act(node.clone())) as _).collect();
-    let mut result = Ok(());
+    let start = |node: &Peer| {
+        let (node, acting) = (node.clone(), act(node.clone()));
+        Box::pin(async move { acting.await.map(|()| node) }) as _
+    };
+    let mut pending: Pending<Result<Peer, Error>> = nodes.iter().map(start).collect();
+    let (mut done, mut result) = (Vec::new(), Ok(()));
     while let Some(next) = io_thread::next(&mut pending).await {
-        result = result.and(next);
+        match next {
+            Ok(node) => done.push(node),
+            // The workload is ending or restarting the node, or it has crashed, which the crash watch reports.
+            Err(error) if error.is_noproc() => {}
+            Err(error) => result = result.and(Err(error)),
+        }
     }
-    result
+    (done, result)
 }

@@ -1,15 +1,18 @@
 //! Plays a schedule: waits until the cluster works, aims the next fault, and injects it.
 
+use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::inject::Cluster;
-use super::schedule::{Schedule, Step, Target, is_role};
-use super::trial::Trial;
+use super::crash_watch;
+use super::inject::{Cluster, Losses};
+use super::schedule::{Step, Target, is_role};
+use super::trial::{Played, Trial};
 use crate::api::eventually::eventually;
+use crate::diag::caveat::Doubt;
 use crate::diag::error::{Error, ErrorKind};
 use crate::origin::Peer;
 use crate::util::{io_thread, timeouts};
@@ -25,7 +28,7 @@ pub(super) struct Player<'a> {
     pub(super) roles: Vec<(String, Finder<'a>)>,
     pub(super) recovery: Duration,
     pub(super) trial: Arc<Trial>,
-    /// Set when the workload has ended.
+    /// Set when the workload has ended, or a node has crashed.
     pub(super) stop: watch::Sender<bool>,
 }
 
@@ -52,34 +55,63 @@ impl<'a> Player<'a> {
         found.map(|(_, finder)| finder).ok_or_else(|| format!("there is no role `{role}`; add `.role(\"{role}\", ..)`"))
     }
 
-    pub(super) async fn play(&self, schedule: &Schedule) -> Result<(), Error> {
-        self.play_steps(schedule).await?;
-        if self.cluster.had_files.lock().iter().max() == Some(&false) {
-            return Err(error(
-                ErrorKind::Returned,
-                "the power losses tested nothing: no node had a file in its directory",
-            )
-            .hint("keep the data in the working directory of each node, or choose `Fault::kill()`"));
+    /// Plays the schedule, until one of the nodes crashes.
+    pub(super) async fn play(&self, played: &Played) -> Result<(), Error> {
+        let has_played = watch::channel(false).0;
+        let is_over = || {
+            let mut has_played = has_played.subscribe();
+            async move { io_thread::is_set(&mut has_played).await }
+        };
+        let crash = crash_watch::first_crash(&self.cluster.nodes, &self.cluster.scope, is_over);
+        let (crash, result) =
+            tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
+                (self.play_steps(played).await, has_played.send_replace(true)).0
+            },);
+        if let Some((name, reason)) = crash {
+            return Err(error(ErrorKind::Returned, format!("`{name}` went down by itself: {reason}")));
+        }
+        result.and_then(|()| self.check_losses())
+    }
+
+    fn check_losses(&self) -> Result<(), Error> {
+        match *self.cluster.losses.lock() {
+            Some(Losses { had_files: false, .. }) => {
+                let what = "the power losses tested nothing: no node had a file in its directory";
+                let hint = "keep the data in the working directory of each node, or choose `Fault::kill()`";
+                return Err(error(ErrorKind::Returned, what).hint(hint));
+            }
+            Some(Losses { had_syncs: false, .. }) => drop(self.cluster.scope.caveats().raise(Doubt::NothingSynced)),
+            _ => {}
         }
         Ok(())
     }
 
-    async fn play_steps(&self, schedule: &Schedule) -> Result<(), Error> {
+    async fn play_steps(&self, Played { schedule, seed }: &Played) -> Result<(), Error> {
+        // A drawn schedule repeats each listed fault with other nodes and times. In a written one, each line is listed.
+        let listed = |step: &Step| if seed.is_some() { step.fault() } else { step.to_string() };
+        let mut not_run = HashMap::new();
+        for fault in schedule.steps.iter().map(listed) {
+            not_run
+                .entry(fault.clone())
+                .or_insert_with(|| self.cluster.scope.caveats().raise(Doubt::FaultNotRun(fault)));
+        }
         let mut last = None;
         for step in &schedule.steps {
-            let aimed = self.healthy(async {
+            let aimed = self.unless_stopped(async {
                 self.wait(step.wait, last).await?;
                 self.aim(&step.target, last).await
             });
-            let Some(hit) = aimed.await? else {
+            let Some(hit) = aimed.await.transpose()? else {
                 let early = || error(ErrorKind::Returned, "the workload ended before the first fault");
                 return last.map(drop).ok_or_else(|| early().hint("repeat its operations until the nemesis drops it"));
             };
             self.trial.injected.lock().push(self.cluster.scope.since().elapsed());
-            self.cluster.inject(step, &hit, self.unless_stopped(io_thread::sleep(step.lasting))).await?;
+            if self.cluster.inject(step, &hit, self.unless_stopped(io_thread::sleep(step.lasting))).await? {
+                not_run.get(&listed(step)).inspect(|caveat| caveat.withdraw());
+            }
             last = Some(step);
         }
-        self.healthy(self.wait(schedule.rest, last)).await.map(drop)
+        self.unless_stopped(self.wait(schedule.rest, last)).await.unwrap_or(Ok(()))
     }
 
     async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
@@ -88,24 +120,6 @@ impl<'a> Player<'a> {
             biased;
             () = io_thread::is_set(&mut stop) => None,
             done = work => Some(done),
-        }
-    }
-
-    /// Runs `work` between two faults, when every node must be up. A client that calls a crashed node only records an
-    /// error, and the next restart would hide the crash.
-    async fn healthy<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<Option<T>, Error> {
-        let down = |node: &Peer| {
-            let (shared, name) = (node.shared(), node.name().to_owned());
-            Box::pin(async move {
-                let reason = shared.wait_gone().await;
-                error(ErrorKind::Returned, format!("`{name}` went down by itself: {reason}"))
-            }) as _
-        };
-        let mut crashes: io_thread::Pending<Error> = self.cluster.nodes.iter().map(down).collect();
-        tokio::select! {
-            biased;
-            Some(crash) = io_thread::next(&mut crashes) => Err(crash),
-            done = self.unless_stopped(work) => done.transpose(),
         }
     }
 

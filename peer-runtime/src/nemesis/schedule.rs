@@ -46,6 +46,17 @@ pub(super) enum Target {
     Role(String),
 }
 
+impl Step {
+    /// The listed fault from which this step was drawn.
+    pub(super) fn fault(&self) -> String {
+        match &self.target {
+            Target::Ranks(ranks) if ranks.len() == 1 => self.action.to_string(),
+            Target::Ranks(ranks) => format!("{} of {} nodes", self.action, ranks.len()),
+            target => format!("{} {target}", self.action),
+        }
+    }
+}
+
 /// Whether a file can name this role.
 pub(super) fn is_role(name: &str) -> bool {
     name.starts_with(char::is_alphabetic)

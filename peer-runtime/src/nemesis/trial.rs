@@ -1,10 +1,10 @@
 //! The nemesis and the histories of one attempt of a test, for the code that runs and reports the attempt.
 
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::schedule::Schedule;
-use crate::history::{self, Recording};
+use crate::history::{self, HistoryOwner, Recording};
 use crate::scope::{self, Scope};
 use crate::util::mutex::Mutex;
 
@@ -30,7 +30,6 @@ pub(crate) struct Played {
 impl Trial {
     /// Collects what happens in `scope`, for as long as this trial exists.
     pub(crate) fn watch(self: &Arc<Self>, scope: &Scope) {
-        history::observe(add_history);
         let mut trials = TRIALS.lock();
         trials.retain(|(_, trial)| trial.strong_count() > 0);
         trials.push((scope.id(), Arc::downgrade(self)));
@@ -41,8 +40,16 @@ impl Trial {
     }
 }
 
-fn add_history(history: Arc<dyn Recording>) -> Option<Instant> {
+/// Connects each new history with the test or group of its thread.
+pub(crate) fn watch_histories() {
+    history::observe(add_history);
+}
+
+fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     let scope = scope::scope()?;
-    Trial::of(&scope)?.histories.lock().push(history);
-    Some(scope.since())
+    if let Some(trial) = Trial::of(&scope) {
+        trial.histories.lock().push(history);
+    }
+    let (consumers, caveats) = (Arc::clone(scope.consumers()), Arc::clone(scope.caveats()));
+    Some(HistoryOwner { since: scope.since(), consumers, caveats })
 }

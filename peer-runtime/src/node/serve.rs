@@ -146,6 +146,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             node.owner.event(&node.name, PeerEvent::Message(message));
         }
+        // The crash ends the node, once this thread has read the answer to its notice.
+        ToPeer::Halt if os::has_unseen_crash() => {}
         ToPeer::Halt => halt::halt(0),
         ToPeer::Shutdown => {
             // A hook may take long, and may wait for a message that the leader has to read.

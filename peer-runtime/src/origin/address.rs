@@ -3,20 +3,48 @@
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::shared::PeerShared;
+use super::incarnation::Incarnation;
 use crate::api::ip;
-use crate::api::options::{Ready, ReadyCondition, StartOptions};
-use crate::diag::error::Error;
+use crate::api::options::{Exec, Ready, ReadyCondition, StartOptions};
+use crate::diag::error::{Error, ErrorKind};
 use crate::process::host::HostConnection;
+use crate::util::name;
 
-pub(super) fn ip(peer: &PeerShared) -> IpAddr {
+pub(super) fn ip(peer: &Incarnation) -> IpAddr {
     // The start has refused an invalid address.
-    let chosen = ip::of_peer(&peer.options).ok().flatten();
+    let chosen = ip::of_peer(&peer.identity.options).ok().flatten();
     chosen.or_else(|| Some(peer.process.host_address()?.ip)).unwrap_or_else(ip::own)
 }
 
+/// The name of its host, if that is not this machine.
+pub(super) fn other_host(peer: &Incarnation) -> Option<&str> {
+    // A peer in a network has a host name of its own.
+    let host = &peer.link.hello.get().filter(|_| peer.identity.options.endpoint().is_none())?.host;
+    (*host != name::short_host() && *host != name::full_host()).then_some(host)
+}
+
+/// Returns an error of `operation` if the peer runs where the origin cannot reach its process.
+pub(super) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Error> {
+    if peer.identity.options.on.is_some() {
+        return Ok(()); // Its relay reaches it.
+    }
+    let launcher = peer.identity.options.exec.as_ref().and_then(Exec::launcher);
+    let place = match (launcher, other_host(peer)) {
+        (Some(launcher), _) => format!("behind `{launcher}`"),
+        (None, Some(host)) => format!("on host `{host}`"),
+        (None, None) => return Ok(()),
+    };
+    let what = format!("the node runs {place}, where the origin cannot reach its process");
+    Err(peer.error(ErrorKind::BadOption, operation, what).hint("do this in a `#[remote]` function"))
+}
+
+/// The id of its process, if that runs on this machine.
+pub(super) fn local_pid(peer: &Incarnation) -> Option<u32> {
+    (peer.process.is_here() && check_here(peer, "").is_ok()).then(|| peer.identity.os_pid())
+}
+
 /// Says that loopback does not reach this peer, if that is so.
-pub(super) fn loopback_hint(peer: &PeerShared) -> Option<String> {
+pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     peer.process.host_address().filter(|host| host.has_own_loopback)?;
     let back = if ip::own().is_loopback() { "; it reaches peers on this machine only if you set PEER_IP" } else { "" };
     Some(match ip(peer) {

@@ -5,9 +5,10 @@ use std::sync::{Arc, LazyLock};
 
 use tokio::sync::oneshot;
 
+use super::incarnation::Incarnation;
+use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
-use super::shared::PeerShared;
-use crate::api::codec::{self, Encoding};
+use crate::api::codec;
 use crate::diag::panic::RemotePanic;
 use crate::protocol::wire::message::{self, ToPeer};
 use crate::util::io_thread;
@@ -15,50 +16,50 @@ use crate::util::threads;
 use crate::util::timeouts::{BACKTRACE, Deadline};
 
 /// Makes `panic`, which `peer` has reported, fetch its backtrace from there.
-pub(crate) fn attach(peer: &Arc<PeerShared>, panic: &mut RemotePanic) {
+pub(crate) fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let of = Arc::downgrade(peer);
     let backtrace = panic.fetch_with(move |number| of.upgrade().map(|peer| fetch(&peer, number)).unwrap_or_default());
-    let mut all = peer.backtraces.lock();
+    let mut all = peer.link.backtraces.lock();
     all.retain(|backtrace| backtrace.strong_count() > 0);
     all.extend(backtrace);
 }
 
-fn fetch(peer: &PeerShared, panic: u64) -> String {
+fn fetch(peer: &Incarnation, panic: u64) -> String {
     of_panic(peer, panic, Deadline::after(BACKTRACE))
 }
 
 /// Asks for what [`backtrace`](crate::diag::panic::backtrace) returns in the peer.
-pub(super) fn of_panic(peer: &PeerShared, panic: u64, deadline: Deadline) -> String {
+pub(super) fn of_panic(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
     let found = ask(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&found).into_owned()
 }
 
 /// Asks where the async functions wait that the peer runs. Returns the name and the place of each.
-pub(crate) fn places(peer: &PeerShared, deadline: Deadline) -> Vec<(String, String)> {
+pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 
 /// Asks for the stacks of all threads, as [`stacks::copied`](crate::stacks::copied) returns them.
-pub(crate) fn stacks(peer: &PeerShared, deadline: Deadline) -> Vec<u8> {
+pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Vec<u8> {
     ask(peer, deadline, &|seq| ToPeer::Stacks { seq })
 }
 
 /// Asks whether the program has caught its last panic from this place.
-pub(crate) fn is_caught(peer: &PeerShared, location: &str, deadline: Deadline) -> bool {
+pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
 }
 
 /// Asks a peer. Returns nothing if it does not answer, or is no node of Rust. This may block a thread of a runtime, so it waits
 /// without tokio.
-fn ask<'a>(peer: &PeerShared, deadline: Deadline, question: &dyn Fn(u64) -> ToPeer<'a>) -> Vec<u8> {
-    let is_rust = peer.is_node() && peer.names_encoding() == Encoding::MessagePack;
-    let may_answer = is_rust && !peer.is_first_edition && !peer.faults.is_paused() && !peer.process.is_stopped();
+fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToPeer<'a>) -> Vec<u8> {
+    let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
+    let may_answer = is_rust && !peer.link.is_first_edition && !peer.pause.is_paused() && !peer.process.is_stopped();
     if !may_answer || deadline.left().is_zero() {
         return Vec::new();
     }
-    let seq = peer.calls.number();
-    let answer = peer.calls.add(seq, &QUESTION.into(), deadline);
-    if !peer.outbox.send(&message::small(&question(seq))) {
+    let seq = peer.link.calls.number();
+    let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
+    if !peer.link.outbox.send(&message::small(&question(seq))) {
         return Vec::new();
     }
     match threads::block_on(answer) {
@@ -68,8 +69,8 @@ fn ask<'a>(peer: &PeerShared, deadline: Deadline, question: &dyn Fn(u64) -> ToPe
 }
 
 /// Fetches all backtraces that may still be read.
-pub(super) async fn fetch_all(peer: &PeerShared) {
-    let all: Vec<_> = peer.backtraces.lock().drain(..).filter_map(|backtrace| backtrace.upgrade()).collect();
+pub(super) async fn fetch_all(peer: &Incarnation) {
+    let all: Vec<_> = peer.link.backtraces.lock().drain(..).filter_map(|backtrace| backtrace.upgrade()).collect();
     if all.is_empty() {
         return;
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::shared::PeerShared;
+use super::incarnation::Incarnation;
 use super::timeline::ActivityKind;
 use crate::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
 use crate::diag::reason::Reason;
@@ -14,7 +14,7 @@ use crate::util::truncate;
 const REST: usize = 2_048;
 
 pub(super) fn arrive(
-    shared: &Arc<PeerShared>,
+    peer: &Arc<Incarnation>,
     id: u64,
     name: &str,
     members: Members,
@@ -22,20 +22,20 @@ pub(super) fn arrive(
 ) -> Result<(), Reason> {
     // A node of this crate has already checked the name.
     barrier::check(name).map_err(|error| Reason::Protocol(error.to_string()))?;
-    let (peer, barrier, since) = (Arc::clone(shared), Arc::from(name), Instant::now());
+    let (arrived, barrier, since) = (Arc::clone(peer), Arc::from(name), Instant::now());
     let answer: AnswerFn = Box::new(move |verdict| {
-        peer.history.add(ActivityKind::Barrier, barrier, since);
-        let verdict = fitting(verdict, peer.frame_limit);
+        arrived.history.add(ActivityKind::Barrier, barrier, since);
+        let verdict = fitting(verdict, arrived.link.frame_limit);
         // Fails if the connection is closed: then the node has ended, and so has its wait.
-        peer.outbox.send(&message::small(&ToPeer::Barrier { id, verdict }));
+        arrived.link.outbox.send(&message::small(&ToPeer::Barrier { id, verdict }));
     });
-    let who = Who::Node(Arc::clone(&shared.name));
-    shared.owner.arrive(who, Arrival { id, name: name.to_owned(), members, timeout, answer });
+    let who = Who::Node(Arc::clone(&peer.identity.name));
+    peer.owner.arrive(who, Arrival { id, name: name.to_owned(), members, timeout, answer });
     Ok(())
 }
 
-pub(super) fn withdraw(shared: &PeerShared, id: u64) {
-    shared.owner.withdraw(&Who::Node(Arc::clone(&shared.name)), id);
+pub(super) fn withdraw(peer: &Incarnation, id: u64) {
+    peer.owner.withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
 }
 
 /// Shortens the text to what the connection takes.

@@ -15,13 +15,20 @@ use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
 use super::address;
-use super::control::{self, BootWaiter};
+use super::boot_result::BootWaiter;
+use super::console::Console;
+use super::control::{self, Control, Wiring};
 use super::erlang;
 use super::handle::{Adopter, Handle, LaunchSpec};
+use super::identity::Identity;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
+use super::life::Life;
+use super::link::Link;
 use super::peer::Peer;
 use super::readiness::Readiness;
 use super::release;
-use super::shared::{How, Parts, PeerShared};
+use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
@@ -36,6 +43,7 @@ use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
 use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
 use crate::util::files;
 use crate::util::io_thread;
+use crate::util::mutex::Mutex;
 use crate::util::name::{self, Reservation};
 
 /// The start of a peer: a `'static` future that begins at its first poll. If it is dropped before it completes, the
@@ -76,12 +84,12 @@ struct Unfinished(Option<Peer>);
 impl Drop for Unfinished {
     fn drop(&mut self) {
         if let Some(peer) = &self.0 {
-            let shared = peer.shared();
+            let current = peer.current();
             // Fails if it has ended.
-            let _ = shared.end(How::Kill, Reason::Stopped);
-            if let Some(stay) = shared.stay() {
+            let _ = current.life.request_stop(Request::Abandon(Reason::Stopped));
+            if let Some(stay) = current.identity.stay() {
                 io_thread::spawn(async move {
-                    shared.wait_gone().await;
+                    current.life.wait_gone().await;
                     stay.leave().await;
                 });
             }
@@ -115,14 +123,14 @@ pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: 
         io_thread::spawn(async move {
             let launch_spec = LaunchSpec::new(name, options, request, owner, linked, disk);
             let begun = match begin(&launch_spec, SpawnRequest::clone(&launch_spec.request)).await {
-                Ok((shared, booted)) => {
-                    let handle = Handle::new(launch_spec, shared);
-                    let unfinished = Unfinished(Some(Arc::clone(&handle).into()));
+                Ok((current, booted)) => {
+                    let handle = Handle::new(launch_spec, current);
+                    let unfinished = Unfinished(Some(Peer::from_handle(Arc::clone(&handle))));
                     match handle.adopt() {
                         Ok(()) => Ok((unfinished, booted)),
                         Err(error) => {
                             drop(unfinished);
-                            handle.current().wait_gone().await;
+                            handle.current().life.wait_gone().await;
                             leave_host(&handle.launch_spec).await;
                             Err(error)
                         }
@@ -189,9 +197,9 @@ pub(super) type BootResult = oneshot::Receiver<Result<(), Error>>;
 pub(super) async fn begin(
     launch_spec: &LaunchSpec,
     mut request: SpawnRequest,
-) -> Result<(Arc<PeerShared>, Option<BootResult>), Error> {
+) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
     let begun = Instant::now();
-    let LaunchSpec { name, options, .. } = launch_spec;
+    let LaunchSpec { name, options, kind, .. } = launch_spec;
     let node = first_name(options, name);
     let reservation = Reservation::take(name).map_err(|_| name_in_use(name))?;
     let connected = tokio::select! {
@@ -222,27 +230,44 @@ pub(super) async fn begin(
     let spec = specification(launch_spec, listener.as_ref(), directory);
     let spec = erlang.complete(spec);
     // An Erlang node has got more flags.
-    let command_line =
-        if options.is_erlang() { launch::command_line(&request).into() } else { Arc::clone(&launch_spec.command_line) };
+    let command_line = if *kind == PeerKind::Erlang {
+        launch::command_line(&request).into()
+    } else {
+        Arc::clone(&launch_spec.command_line)
+    };
     net::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
     let readiness = Readiness::before(&*address::for_readiness(options, host.as_deref())?).await?;
-    let (spawn, disk) = (|request| spawn(request, name, &node, options, host.as_ref()), launch_spec.disk.clone());
+    let (spawn, disk) = (|request| spawn(request, launch_spec, &node, host.as_ref()), launch_spec.disk.clone());
     let spawned = match &disk {
         Some(disk) => disk.spawn(request, spawn).await?,
         None => spawn(request).await?,
     };
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
-    let (shared, ends) = PeerShared::new(Parts {
-        directory: spec.directory.clone(),
-        name: Arc::clone(name),
-        node,
+    let (since, (life, orders)) = (Instant::now(), Life::new());
+    let peer = Arc::new(Incarnation {
+        identity: Identity {
+            name: Arc::clone(name),
+            kind: *kind,
+            options: Arc::clone(options),
+            command_line,
+            directory: spec.directory.clone(),
+            since,
+            node: Mutex::new(node),
+            os_pid: spawned.process.pid.into(),
+        },
+        life,
+        link: Link {
+            frame_limit: spec.frame_limit as usize,
+            is_first_edition: options.exec.as_ref().is_some_and(first_edition::is_spoken_by),
+            ..Link::default()
+        },
         process: Arc::clone(&spawned.process),
-        options: Arc::clone(options),
-        command_line,
-        frame_limit: spec.frame_limit as usize,
-        owner: launch_spec.owner.clone(),
-        linked: launch_spec.linked,
+        console: Console::new(Arc::clone(name), launch_spec.owner.clone(), since),
+        pause: Default::default(),
+        history: Default::default(),
+        crash_site: Default::default(),
         erlang,
+        owner: launch_spec.owner.clone(),
     });
     let (waiter, result) = match &options.wait_boot {
         WaitBoot::For(timeout) => {
@@ -252,25 +277,14 @@ pub(super) async fn begin(
         WaitBoot::Notify(notify) => (Some(BootWaiter::Notify(notify.clone())), None),
         WaitBoot::No => (None, None),
     };
-    let boot = if shared.is_first_edition {
+    let boot = if peer.link.is_first_edition {
         first_edition::boot_frame(&spec)
     } else {
         message::small(&ToPeer::Boot(spec.clone()))
     };
-    let peer = Arc::clone(&shared);
-    control::spawn(control::New {
-        shared,
-        ends,
-        spawned,
-        listener,
-        reservation,
-        spec,
-        boot,
-        waiter,
-        begun,
-        readiness,
-        disk,
-    });
+    let launch_spec = launch_spec.clone();
+    let control = Control { peer: Arc::clone(&peer), launch_spec, orders, waiter, readiness, reservation, begun };
+    io_thread::spawn(control.run(Wiring { spawned, listener, spec, boot }));
     Ok((peer, result))
 }
 
@@ -297,14 +311,16 @@ fn name_in_use(name: &str) -> Error {
 
 async fn spawn(
     request: SpawnRequest,
-    name: &str,
+    LaunchSpec { name, options, kind, .. }: &LaunchSpec,
     node: &str,
-    options: &StartOptions,
     host: Option<&Arc<HostConnection>>,
 ) -> Result<client::Spawned, Error> {
     let program = request.program.display().to_string();
-    let option = if options.program.is_some() { "program" } else { "exec" };
-    let option = if options.is_erlang() { "erlang" } else { option };
+    let option = match kind {
+        PeerKind::Node | PeerKind::Server => "exec",
+        PeerKind::Erlang => "erlang",
+        PeerKind::Program | PeerKind::Tool => "program",
+    };
     let spawned = match host {
         Some(host) => host.spawn(request, Some(name), options.own_dir).await,
         None => client::spawn(request, Some(name)).await,

@@ -12,10 +12,11 @@ use tokio::sync::oneshot;
 
 use super::address;
 use super::backtraces;
+use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
-use super::shared::PeerShared;
 use crate::api::codec;
 use crate::api::owner::PeerEvent;
+use crate::api::verdict::Observation;
 use crate::diag::error::{Error, ErrorKind};
 use crate::protocol::wire::message::Refusal;
 use crate::util::buffers;
@@ -47,7 +48,7 @@ pub struct Call<R> {
 
 /// The part of a call that does not depend on the type of its result, so that it is compiled once.
 struct UntypedCall {
-    peer: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     function: Arc<str>,
     timeout: Duration,
     state: CallState,
@@ -62,7 +63,7 @@ enum CallState {
 
 impl<R> Call<R> {
     pub(super) fn new(
-        peer: Arc<PeerShared>,
+        peer: Arc<Incarnation>,
         function: impl Into<Arc<str>>,
         frame: Result<(u64, Vec<u8>), Error>,
         decode: fn(&[u8]) -> Result<R, String>,
@@ -94,10 +95,10 @@ impl UntypedCall {
         let CallState::Unsent { seq, frame } = &mut self.state else { return Ok(()) };
         let (seq, frame) = (*seq, std::mem::take(frame));
         self.state = CallState::Done;
-        self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.learn_exit())?;
-        let answer = self.peer.calls.add(seq, &self.function, Deadline::of_user(self.timeout));
+        self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
+        let answer = self.peer.link.calls.add(seq, &self.function, Deadline::of_user(self.timeout));
         // If the connection is closed, the call receives the reason as its answer.
-        self.peer.outbox.send(&frame);
+        self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
         self.state = CallState::Sent { seq, answer };
         Ok(())
@@ -145,7 +146,8 @@ impl UntypedCall {
                     Refusal::Returned => ErrorKind::Returned,
                 };
                 if refusal == Refusal::Undef {
-                    let outdated = cargo::outdated(&self.peer.command_line).map(|outdated| format!("\n{outdated}"));
+                    let outdated =
+                        cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
                     let hint = undef_hint(&text);
                     self.error(kind, text + &outdated.unwrap_or_default()).hint(hint)
                 } else {
@@ -153,18 +155,18 @@ impl UntypedCall {
                 }
             }
             CallAnswer::TimedOut => {
-                let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.node());
-                let hint = if self.peer.faults.is_paused() {
+                let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.identity.node());
+                let hint = if self.peer.pause.is_paused() {
                     "the node is paused; call `resume()`"
                 } else {
                     "the function is still running in the node; set a longer limit with `.timeout(..)`"
                 };
                 let network = address::loopback_hint(&self.peer)
                     .map(|network| format!("\nif it waits for another node: {network}"));
-                error.hint(format!("{hint}{}", network.unwrap_or_default())).output(self.peer.tail())
+                error.hint(format!("{hint}{}", network.unwrap_or_default())).output(self.peer.console.last_lines())
             }
             CallAnswer::Down(reason) => {
-                self.peer.learn_exit();
+                self.peer.observe(Observation::Error);
                 let what = format!("the node went down: {}", self.peer.explain(&reason));
                 self.error(ErrorKind::NoConnection(Some(reason)), what)
             }
@@ -186,7 +188,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
             let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
             let result = (self.decode)(&payload).map_err(undecoded)?;
             if codec::is_err::<R>(&payload) {
-                self.call.peer.calls.returned_err(&self.call.function);
+                self.call.peer.link.calls.returned_err(&self.call.function);
             }
             buffers::recycle(payload);
             Ok(result)
@@ -197,7 +199,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
 impl Drop for UntypedCall {
     fn drop(&mut self) {
         if let CallState::Sent { seq, .. } = &self.state {
-            self.peer.calls.give_up(*seq);
+            self.peer.link.calls.give_up(*seq);
         }
     }
 }

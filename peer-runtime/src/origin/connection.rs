@@ -10,13 +10,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::barrier;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
 use super::output::Source;
 use super::pending_calls::CallAnswer;
-use super::shared::PeerShared;
+use super::timeline::ActivityKind;
 use crate::api::mailbox::Message;
 use crate::api::options::Connection;
 use crate::api::owner::PeerEvent;
 use crate::diag::reason::Reason;
+use crate::os::crash_notice::CrashNotice;
 use crate::protocol::link::handshake::{self, Hello};
 use crate::protocol::link::reader::{Read, Reader};
 use crate::protocol::link::tcp::{Caller, Listener};
@@ -44,7 +47,7 @@ pub(super) enum ConnectionEvent {
 /// What all readers of one peer share.
 #[derive(Clone)]
 pub(super) struct ConnectionContext {
-    pub(super) shared: Arc<PeerShared>,
+    pub(super) peer: Arc<Incarnation>,
     pub(super) token: [u8; 32],
     pub(super) events: mpsc::UnboundedSender<ConnectionEvent>,
     /// Set whenever something arrives.
@@ -82,9 +85,9 @@ impl ConnectionContext {
             }
             return Ok(());
         };
-        self.shared.outbox.open(stdin)?;
-        self.shared.outbox.send(boot);
-        let stream = Stream::text(self.shared.frame_limit);
+        self.peer.link.outbox.open(stdin)?;
+        self.peer.link.outbox.send(boot);
+        let stream = Stream::text(self.peer.link.frame_limit);
         tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(frames)?, stream, context: self }.run()));
         Ok(())
     }
@@ -92,8 +95,8 @@ impl ConnectionContext {
     /// Relays the console, if it has a pipe of its own.
     pub(super) fn relay(&self, console: Option<OwnedFd>, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
         if let Some(console) = console {
-            let (shared, console) = (Arc::clone(&self.shared), Reader::new(console)?);
-            let relay = relay_console(shared, Source::Console, console, self.ending.clone(), |_| {});
+            let (peer, console) = (Arc::clone(&self.peer), Reader::new(console)?);
+            let relay = relay_console(peer, Source::Console, console, self.ending.clone(), |_| {});
             tasks.push(io_thread::spawn(relay));
         }
         Ok(())
@@ -102,14 +105,14 @@ impl ConnectionContext {
     async fn connect(self, listener: Listener) {
         let mut ending = self.ending.clone();
         let caller = tokio::select! {
-            caller = listener.accept(self.token, self.shared.frame_limit) => caller,
+            caller = listener.accept(self.token, self.peer.link.frame_limit) => caller,
             () = io_thread::is_set(&mut ending) => return,
         };
         let Caller { reader, write, stream, hello } = match caller {
             Ok(caller) => caller,
             Err(failed) => return self.unreadable(&failed.error),
         };
-        if let Err(error) = self.shared.outbox.open(write) {
+        if let Err(error) = self.peer.link.outbox.open(write) {
             return self.unreadable(&error);
         }
         self.greet(hello);
@@ -127,7 +130,7 @@ impl ConnectionContext {
     }
 
     fn greet(&self, hello: Hello) {
-        self.shared.greet(hello);
+        greet(&self.peer, hello);
         self.report(ConnectionEvent::Hello);
     }
 }
@@ -146,8 +149,13 @@ impl FrameReader {
         let mut ended = pin!(io_thread::is_set(&mut ending));
         let mut is_full = false;
         let why = loop {
-            if let Err(reason) = self.handle_all() {
-                break Some(reason);
+            match self.handle_all() {
+                Ok(Next::ControlTask) => {
+                    tokio::task::yield_now().await;
+                    continue;
+                }
+                Ok(_) => {}
+                Err(reason) => break Some(reason),
             }
             // After the callers are woken: it sends a packet.
             if self.stream.is_delayed() {
@@ -170,9 +178,8 @@ impl FrameReader {
                 },
             }
         };
-        self.context.shared.begins_to_end();
         if why.is_none() {
-            self.context.shared.print(Source::Console, self.stream.rest());
+            print(&self.context.peer, Source::Console, self.stream.rest());
         }
         self.context.report(ConnectionEvent::Ended(why));
     }
@@ -185,81 +192,114 @@ impl FrameReader {
         {
             drained += bytes;
             self.stream.filled(bytes);
-            self.handle_all()?;
+            while self.handle_all()? == Next::ControlTask {}
         }
         Ok(())
     }
 
-    fn handle_all(&mut self) -> Result<(), Reason> {
+    fn handle_all(&mut self) -> Result<Next, Reason> {
         let context = &self.context;
         context.heard.store(true, Ordering::Relaxed);
-        context.shared.outbox.heard();
+        context.peer.link.outbox.heard();
         loop {
             let item = self.stream.next().map_err(|problem| Reason::Protocol(problem.to_string()))?;
             match item {
-                None => return Ok(()),
-                Some(Item::Console(text)) => context.shared.print(Source::Console, text),
-                Some(Item::Frame(frame)) if context.shared.hello.get().is_none() => {
+                None => return Ok(Next::Frames),
+                Some(Item::Console(text)) => print(&context.peer, Source::Console, text),
+                Some(Item::Frame(frame)) if context.peer.link.hello.get().is_none() => {
                     context.greet(handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?);
                 }
-                Some(Item::Frame(frame)) => {
-                    if handle(context, frame)? {
-                        self.stream.end_frames();
-                    }
-                }
+                Some(Item::Frame(frame)) => match handle(context, frame)? {
+                    Next::Frames => {}
+                    Next::ControlTask => return Ok(Next::ControlTask),
+                    Next::Text => self.stream.end_frames(),
+                },
             }
         }
     }
 }
 
-/// Handles one message. Returns whether it was the last one.
-fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<bool, Reason> {
-    let shared = &context.shared;
-    if shared.is_first_edition
+/// What follows a message.
+#[derive(PartialEq, Eq)]
+enum Next {
+    Frames,
+    /// The control task must run first: a test that receives the next message may call the node at once.
+    ControlTask,
+    /// It was the last message.
+    Text,
+}
+
+pub(super) fn greet(peer: &Incarnation, hello: Hello) {
+    peer.identity.os_pid.store(hello.os_pid, Ordering::Relaxed);
+    // Set once: a second hello is a protocol error.
+    let _ = peer.link.hello.set(hello);
+}
+
+/// Ends call `seq` with its answer.
+pub(super) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
+    if let Some((function, since)) = peer.link.calls.answer(seq, answer) {
+        peer.history.add(ActivityKind::Call, function, since);
+    }
+}
+
+/// Passes output on to the console. If it contains the notice of a crash, copies the stack of the waiting node first.
+fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
+    let Some((line, notice)) = CrashNotice::find(bytes) else { return peer.console.print(source, bytes) };
+    peer.crash_site.look(peer.identity.os_pid(), notice);
+    // Fails if the connection is closed: then the node ends after a while.
+    peer.link.outbox.send(&message::small(&ToPeer::Seen));
+    peer.console.print(source, &bytes[..line.start]);
+    peer.console.print(source, &bytes[line.end..]);
+}
+
+fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
+    let peer = &context.peer;
+    if peer.link.is_first_edition
         && let Some((seq, panic)) = first_edition::panic(frame)
     {
-        shared.answered(seq, CallAnswer::Panic(panic));
-        return Ok(false);
+        answered(peer, seq, CallAnswer::Panic(panic));
+        return Ok(Next::Frames);
     }
     let (message, payload) =
         message::decode::<ToOrigin<'_>>(frame).map_err(|problem| Reason::Protocol(problem.to_string()))?;
     if context.intercept.is_some_and(|intercept| intercept(context, &message, payload)) {
-        return Ok(false);
+        return Ok(Next::Frames);
     }
     match message {
-        ToOrigin::Reply { seq } => shared.answered(seq, CallAnswer::Reply(buffers::copy(payload))),
-        ToOrigin::Panic { seq, panic } => shared.answered(seq, CallAnswer::Panic(panic)),
-        ToOrigin::Refused { seq, refusal, text } => shared.answered(seq, CallAnswer::Refused(refusal, text.to_owned())),
+        ToOrigin::Reply { seq } => answered(peer, seq, CallAnswer::Reply(buffers::copy(payload))),
+        ToOrigin::Panic { seq, panic } => answered(peer, seq, CallAnswer::Panic(panic)),
+        ToOrigin::Refused { seq, refusal, text } => answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned())),
         ToOrigin::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
-            shared.event(PeerEvent::Message(message));
+            peer.event(PeerEvent::Message(message));
         }
         ToOrigin::Started { node } => {
-            shared.started(node);
+            node.clone_into(&mut peer.identity.node.lock());
             context.report(ConnectionEvent::Started);
+            return Ok(Next::ControlTask);
         }
-        ToOrigin::Note { text } => shared.note(text),
-        ToOrigin::Pong => shared.is_link_in_doubt.store(false, Ordering::Release),
+        ToOrigin::Note { text } => peer.console.note(text),
+        ToOrigin::Pong => peer.link.is_in_doubt.store(false, Ordering::Release),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {
-            shared.has_halted.store(true, Ordering::Release);
-            return Ok(true);
+            peer.link.has_halted.store(true, Ordering::Release);
+            return Ok(Next::Text);
         }
         ToOrigin::Arrive { id, name, members, timeout } => {
-            barrier::arrive(shared, id, name, members, timeout)?;
+            barrier::arrive(peer, id, name, members, timeout)?;
         }
-        ToOrigin::Withdraw { id } => barrier::withdraw(shared, id),
+        ToOrigin::Withdraw { id } => barrier::withdraw(peer, id),
         ToOrigin::Raised { .. } | ToOrigin::IoRequest => {
             return Err(Reason::Protocol("a message that only Erlang nodes send".to_owned()));
         }
     }
-    Ok(false)
+    Ok(Next::Frames)
 }
 
 /// Relays a peer's console until it ends, or until the process has ended and all is read. `seen` receives the output up
 /// to the end of the process.
 pub(super) async fn relay_console(
-    shared: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     source: Source,
     reader: Reader,
     mut ending: watch::Receiver<bool>,
@@ -272,10 +312,10 @@ pub(super) async fn relay_console(
             () = io_thread::is_set(&mut ending) => break,
             read = reader.read(&mut buffer) => match read {
                 Ok(bytes) if bytes > 0 => bytes,
-                _ => return probe_link(&shared),
+                _ => return probe_link(&peer),
             },
         };
-        shared.print(source, &buffer[..bytes]);
+        print(&peer, source, &buffer[..bytes]);
         seen(&buffer[..bytes]);
         // A peer that prints without pause must not keep the I/O thread busy.
         if bytes == buffer.len() {
@@ -285,19 +325,19 @@ pub(super) async fn relay_console(
     let mut drained = 0;
     while drained < DRAINED {
         match reader.read_now(&mut buffer) {
-            Read::Bytes(bytes) => shared.print(source, &buffer[..bytes]),
+            Read::Bytes(bytes) => print(&peer, source, &buffer[..bytes]),
             Read::Nothing | Read::End => return,
         }
         drained += buffer.len();
     }
-    shared.note("a process that left the node's process group is still printing; its output is no longer shown");
+    peer.console.note("a process that left the node's process group is still printing; its output is no longer shown");
 }
 
 /// Pings a node whose console has closed. If it has closed all descriptors, its blocked read keeps the socket open until
 /// a message arrives.
-fn probe_link(shared: &PeerShared) {
-    let is_tcp = matches!(shared.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
-    if is_tcp && !shared.options.is_erlang() && shared.hello.get().is_some() {
-        shared.is_link_in_doubt.store(shared.outbox.send(&message::small(&ToPeer::Ping)), Ordering::Release);
+fn probe_link(peer: &Incarnation) {
+    let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
+    if is_tcp && peer.identity.kind != PeerKind::Erlang && peer.link.hello.get().is_some() {
+        peer.link.is_in_doubt.store(peer.link.outbox.send(&message::small(&ToPeer::Ping)), Ordering::Release);
     }
 }

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use super::address;
 use super::backtraces;
 use super::erlang;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
 use super::pending_calls::CallInFlight;
-use super::shared::PeerShared;
 use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
 use crate::diag::reason::Reason;
@@ -25,7 +26,7 @@ const SHOWN: usize = 5;
 /// A peer at one moment, such as the failure of a test.
 #[derive(Clone)]
 pub(crate) struct Snapshot {
-    shared: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     state: PeerState,
     at: Instant,
     paused: bool,
@@ -62,36 +63,36 @@ pub(crate) struct Description {
 }
 
 impl Snapshot {
-    pub(crate) fn of(shared: &Arc<PeerShared>) -> Self {
-        let (state, paused, calls) = (shared.state(), shared.faults.is_paused(), shared.calls.in_flight());
-        let last_err = shared.calls.last_err();
-        Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), shared: Arc::clone(shared) }
+    pub(crate) fn of(peer: &Arc<Incarnation>) -> Self {
+        let (state, paused, calls) = (peer.life.state(), peer.pause.is_paused(), peer.link.calls.in_flight());
+        let last_err = peer.link.calls.last_err();
+        Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), peer: Arc::clone(peer) }
     }
 
     /// The state at that moment, even if the origin learned of it later.
     fn state(&self) -> PeerState {
-        self.shared.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
+        self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
     /// Asks where the async functions wait that it runs: their names, and the places.
     pub(crate) fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
-        let may_run = !self.calls.is_empty() || self.shared.history.has_cast.load(Ordering::Relaxed);
+        let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
         if !may_run || self.state() != PeerState::Running {
             return Vec::new();
         }
-        let places = if self.shared.options.is_erlang() { erlang::places } else { backtraces::places };
-        places(&self.shared, deadline)
+        let places = if self.peer.identity.kind == PeerKind::Erlang { erlang::places } else { backtraces::places };
+        places(&self.peer, deadline)
     }
 
     /// Asks whether its program has caught its last panic at this place. One that is down has not.
     pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
-        self.state() == PeerState::Running && backtraces::is_caught(&self.shared, location, deadline)
+        self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
     }
 
     /// Asks for the backtrace of its panic with this number. Empty if it does not answer.
     pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
         if self.state() == PeerState::Running {
-            backtraces::of_panic(&self.shared, panic, deadline)
+            backtraces::of_panic(&self.peer, panic, deadline)
         } else {
             String::new()
         }
@@ -99,22 +100,23 @@ impl Snapshot {
 
     /// Asks for the stacks of its threads.
     pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Vec<u8> {
-        backtraces::stacks(&self.shared, deadline)
+        backtraces::stacks(&self.peer, deadline)
     }
 
     /// Its name, if its stacks can be understood here, and its process id, if it runs on this machine. `None` if the test
     /// has paused it.
     pub(crate) fn process(&self) -> Option<(String, Option<u32>)> {
-        let is_here = self.shared.process.is_here();
-        let is_known = if is_here { self.shared.check_here("look").is_ok() } else { self.shared.same_build() };
+        let is_here = self.peer.process.is_here();
+        let is_known =
+            if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
         let is_running = is_known && !self.paused && self.state() == PeerState::Running;
-        is_running.then(|| (self.name().to_owned(), is_here.then(|| self.shared.os_pid())))
+        is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
     }
 
     /// Whether it is the peer `name`, and its process of the time `at` went down without a `stop`, or was restarted.
     pub(crate) fn ended_by_itself(&self, name: &str, at: Instant) -> bool {
         let is_down = || matches!(self.state(), PeerState::Down(reason) if reason != Reason::Stopped);
-        &*self.shared.name == name && (at < self.shared.since || is_down())
+        &*self.peer.identity.name == name && (at < self.peer.identity.since || is_down())
     }
 
     pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
@@ -129,7 +131,7 @@ impl Snapshot {
 
     /// What it did from `since` to that moment, oldest first.
     pub(crate) fn activities(&self, since: Instant) -> Vec<Activity> {
-        let mut all = self.shared.history.all();
+        let mut all = self.peer.history.all();
         // The others are among the calls of that moment.
         all.retain(|activity| activity.since + activity.took <= self.at);
         all.extend(self.calls.iter().map(|CallInFlight { function, time, .. }| Activity {
@@ -146,7 +148,7 @@ impl Snapshot {
     /// What a bundle needs to find its files.
     #[cfg(feature = "harness")]
     pub(crate) fn footprint(&self) -> super::footprint::Footprint {
-        super::footprint::Footprint::of(&self.shared, self.state(), self.at)
+        super::footprint::Footprint::of(&self.peer, self.state(), self.at)
     }
 
     /// Whether it waits for other nodes.
@@ -163,21 +165,23 @@ impl Snapshot {
             PeerState::Booting => {
                 format!(
                     "{state}, for {}{doing}",
-                    timeouts::tenths(self.at.saturating_duration_since(self.shared.since))
+                    timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
                 )
             }
             // The origin does not know what a program does.
-            PeerState::Running if doing.is_empty() && !self.paused && self.shared.is_node() => format!("{state}, idle"),
+            PeerState::Running if doing.is_empty() && !self.paused && self.peer.identity.kind.dialect().is_some() => {
+                format!("{state}, idle")
+            }
             _ => state + &doing,
         }
     }
 
     pub(crate) fn name(&self) -> &str {
-        &self.shared.name
+        &self.peer.identity.name
     }
 
     pub(crate) fn node(&self) -> String {
-        self.shared.node()
+        self.peer.identity.node()
     }
 
     pub(crate) fn description(&self) -> Description {
@@ -190,12 +194,7 @@ impl Snapshot {
         let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, *time)));
         let last_err =
             self.last_err.as_ref().map(|(function, time)| format!("`{function}`, {} ago", timeouts::tenths(*time)));
-        Description {
-            calls,
-            last_err,
-            barriers,
-            ..describe(&self.shared, &state, if paused { ", paused" } else { "" })
-        }
+        Description { calls, last_err, barriers, ..describe(&self.peer, &state, if paused { ", paused" } else { "" }) }
     }
 }
 
@@ -207,32 +206,34 @@ impl fmt::Display for Snapshot {
 }
 
 /// The command line, quoted for a shell.
-pub(super) fn command_line(shared: &PeerShared) -> String {
-    let words: Vec<_> = shared.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect();
+pub(super) fn command_line(peer: &Incarnation) -> String {
+    let words: Vec<_> = peer.identity.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect();
     sanitize::without_cookies(&words.join(" "))
 }
 
 /// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
-pub(super) fn describe(shared: &PeerShared, state: &PeerState, more: &str) -> Description {
-    let host = shared.other_host().map(|host| format!(" on {host}")).unwrap_or_default();
+pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
+    let host = address::other_host(peer).map(|host| format!(" on {host}")).unwrap_or_default();
     Description {
-        node: shared.node(),
-        process: format!("os pid {}{host}", shared.os_pid()),
+        node: peer.identity.node(),
+        process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),
         is_running: *state == PeerState::Running,
         crash: match state {
-            PeerState::Down(reason) if shared.is_crash(reason) => Some(shared.explain(reason)),
+            PeerState::Down(reason) if peer.has_crashed() => Some(peer.explain(reason)),
             _ => None,
         },
-        crash_details: shared.crash_site.details(),
+        crash_details: peer.crash_site.details(),
         calls: Vec::new(),
         last_err: None,
         barriers: Vec::new(),
-        command_line: command_line(shared),
+        command_line: command_line(peer),
         // The name is a part of `node`.
-        options: sanitize::without_cookies(&StartOptions { name: None, ..(*shared.options).clone() }.to_string()),
-        network: address::loopback_hint(shared),
-        output: shared.output.lock().tail().lines(LINES),
+        options: sanitize::without_cookies(
+            &StartOptions { name: None, ..(*peer.identity.options).clone() }.to_string(),
+        ),
+        network: address::loopback_hint(peer),
+        output: peer.console.tail().lines(LINES),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::handle::Restarting;
 use super::peer::Peer;
+use super::state_machine::Request;
 use crate::diag::error::{Error, ErrorKind};
 use crate::disk::{Device, PowerLoss, SyncFault};
 use crate::util::io_thread;
@@ -55,7 +56,7 @@ impl Disk {
     /// `is_timeout` after 30 s. It fails at once if syncs are not held, and when the hold ends.
     pub async fn held(&self) -> Result<PathBuf, Error> {
         let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
-        let error = |kind, what| self.0.shared().error(kind, "held", what);
+        let error = |kind, what| self.0.current().error(kind, "held", what);
         held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
             .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
     }
@@ -109,22 +110,21 @@ impl Disk {
         // The end of the scope waits for this before it removes the directory.
         let _starting = handle.launch_spec.owner.starting();
         handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
-        let shared = self.0.shared();
+        let current = self.0.current();
         device.cut_power();
-        // A crash that came first stays a crash.
-        if !shared.process.has_ended() {
-            shared.note("killed by `power_off`");
-            shared.faults.kill();
+        if !current.process.has_ended() {
+            current.console.note("killed by `power_off`");
         }
-        shared.wait_gone().await;
-        let leaked = io_thread::within(Deadline::after(Duration::ZERO), shared.process.gone()).await;
+        current.life.request(Request::Kill);
+        current.life.wait_gone().await;
+        let leaked = io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
         if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
             return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));
         }
         let _name = Reservation::take(self.0.name())
             .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken its name and directory"))?;
         let loss = device.lose_power().await.map_err(self.failed(POWER_OFF))?;
-        shared.note(&loss.to_string());
+        current.console.note(&loss.to_string());
         Ok(loss)
     }
 

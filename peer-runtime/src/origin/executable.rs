@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use super::shared::PeerShared;
+use super::incarnation::Incarnation;
 use crate::os::processes;
 use crate::process::launch::MAIN;
 use crate::util::timeouts::Deadline;
@@ -19,15 +19,17 @@ const BLOCK: usize = 1 << 20;
 /// Completes if the node has sent no hello for a while and the executable of `exec` does not contain this crate. It
 /// never completes for a prefix such as `ssh`, or for a script: they do not contain the crate either, but may start a
 /// node.
-pub(super) async fn is_no_node(shared: &PeerShared) {
-    let Some(exec) = shared.options.exec.as_ref().filter(|exec| exec.args.is_empty()) else { return pending().await };
+pub(super) async fn is_no_node(peer: &Incarnation) {
+    let Some(exec) = peer.identity.options.exec.as_ref().filter(|exec| exec.args.is_empty()) else {
+        return pending().await;
+    };
     Deadline::after(SILENCE).passed().await;
-    let (pid, program) = (shared.process.pid, exec.program.clone());
+    let (pid, program) = (peer.process.pid, exec.program.clone());
     // Not on the I/O thread: an executable may be large.
     let looked = tokio::task::spawn_blocking(move || {
         Ok::<_, io::Error>(runs(pid, &program) && !contains(pid, MAIN.as_bytes())?)
     });
-    if shared.hello.get().is_some() || !matches!(looked.await, Ok(Ok(true))) {
+    if peer.link.hello.get().is_some() || !matches!(looked.await, Ok(Ok(true))) {
         pending().await
     }
 }

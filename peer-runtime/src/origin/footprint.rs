@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
 
-use super::shared::PeerShared;
+use super::address;
+use super::incarnation::Incarnation;
 use crate::api::options::EnvValue;
 use crate::diag::state::PeerState;
 use crate::process::host::Stay;
@@ -34,25 +35,31 @@ pub(crate) struct Footprint {
 }
 
 impl Footprint {
-    pub(super) fn of(shared: &PeerShared, state: PeerState, at: Instant) -> Self {
+    pub(super) fn of(peer: &Incarnation, state: PeerState, at: Instant) -> Self {
         let mut directory = std::env::current_dir().unwrap_or_default();
-        directory.extend(&shared.options.current_dir);
-        let values = shared.options.env.iter().filter_map(|(_, value)| match value {
+        directory.extend(&peer.identity.options.current_dir);
+        let values = peer.identity.options.env.iter().filter_map(|(_, value)| match value {
             EnvValue::Set(value) => Some(value),
             EnvValue::Remove => None,
         });
-        let words = shared.command_line.iter().skip(1).chain(values).filter_map(|word| word.to_str());
+        let words = peer.identity.command_line.iter().skip(1).chain(values).filter_map(|word| word.to_str());
         let is_built = |path: PathBuf| path == name::own_path() || cargo::profile_dir(&path).is_some();
         Self {
-            name: shared.name.to_string(),
-            pid: (shared.process.is_here() && shared.check_here("").is_ok()).then(|| shared.os_pid()),
-            is_of_workspace: shared.command_line.iter().map(PathBuf::from).filter(|path| path.is_file()).any(is_built),
-            shares_output: !shared.options.relays_console(),
-            far: shared.stay().zip(shared.directory.as_ref().map(PathBuf::from)),
+            name: peer.identity.name.to_string(),
+            pid: address::local_pid(peer),
+            is_of_workspace: peer
+                .identity
+                .command_line
+                .iter()
+                .map(PathBuf::from)
+                .filter(|path| path.is_file())
+                .any(is_built),
+            shares_output: !peer.identity.options.relays_console(),
+            far: peer.identity.stay().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
             state,
             at,
-            since: SystemTime::now() - shared.since.elapsed() - FILE_TIME,
-            program: shared.command_line.first().map(PathBuf::from).unwrap_or_default(),
+            since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,
+            program: peer.identity.command_line.first().map(PathBuf::from).unwrap_or_default(),
             named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),
             directory,
         }

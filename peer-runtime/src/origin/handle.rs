@@ -8,15 +8,21 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use super::shared::PeerShared;
+use tokio::sync::broadcast;
+
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
+use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::Error;
-use crate::diag::state::PeerState;
 use crate::disk::Device;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
 use crate::util::mutex::Mutex;
+
+/// How many exits of one peer wait for a listener that is busy.
+const EXITS: usize = 8;
 
 /// An owner that keeps its peers, so that it can end them.
 pub(crate) trait Adopter: Owner {
@@ -42,6 +48,7 @@ pub(crate) trait Adopter: Owner {
 #[derive(Clone)]
 pub(super) struct LaunchSpec {
     pub(super) name: Arc<str>,
+    pub(super) kind: PeerKind,
     /// The options, with the name of the peer.
     pub(super) options: Arc<StartOptions>,
     pub(super) request: Arc<SpawnRequest>,
@@ -53,6 +60,8 @@ pub(super) struct LaunchSpec {
     pub(super) disk: Option<Device>,
     /// The directory on another host that has the peer's files.
     pub(super) copied_to: Arc<Mutex<Option<PathBuf>>>,
+    /// Announces the unexpected exits of all its processes.
+    pub(super) exits: broadcast::Sender<Arc<UnexpectedExit>>,
 }
 
 impl LaunchSpec {
@@ -71,6 +80,8 @@ impl LaunchSpec {
         let (options, request) = (Arc::new(options), Arc::new(request));
         Self {
             name: name.into(),
+            kind: PeerKind::of(&options),
+            exits: broadcast::channel(EXITS).0,
             options,
             request,
             directory,
@@ -98,29 +109,29 @@ pub(crate) type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Resul
 /// What all clones of a [`Peer`](crate::Peer) share.
 pub(crate) struct Handle {
     pub(super) launch_spec: LaunchSpec,
-    current: Mutex<Arc<PeerShared>>,
+    current: Mutex<Arc<Incarnation>>,
     restarting: AtomicBool,
     pub(super) after_restart: OnceLock<AfterRestart>,
 }
 
 impl Handle {
-    pub(super) fn new(launch_spec: LaunchSpec, shared: Arc<PeerShared>) -> Arc<Self> {
+    pub(super) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
         Arc::new(Self {
             launch_spec,
-            current: Mutex::new(shared),
+            current: Mutex::new(current),
             restarting: AtomicBool::new(false),
             after_restart: OnceLock::new(),
         })
     }
 
-    pub(super) fn current(&self) -> Arc<PeerShared> {
+    pub(super) fn current(&self) -> Arc<Incarnation> {
         Arc::clone(&self.current.lock())
     }
 
-    pub(super) fn replace(&self, shared: Arc<PeerShared>) {
+    pub(super) fn replace(&self, current: Arc<Incarnation>) {
         let old = self.current();
-        shared.history.inherit(&old.history, matches!(old.state(), PeerState::Down(reason) if old.is_crash(&reason)));
-        *self.current.lock() = shared;
+        current.history.inherit(&old.history, old.has_crashed());
+        *self.current.lock() = current;
     }
 
     pub(super) fn adopt(self: &Arc<Self>) -> Result<(), Error> {

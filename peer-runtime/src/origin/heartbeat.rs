@@ -6,12 +6,12 @@ use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
 use super::connection::ConnectionEvent;
-use super::shared::PeerShared;
+use super::incarnation::Incarnation;
 use crate::protocol::wire::message::{self, ToPeer};
 use crate::util::timeouts::{HEARTBEATS_MISSED, heartbeat};
 
 pub(super) async fn beat(
-    shared: &PeerShared,
+    peer: &Incarnation,
     needed: bool,
     heard: &AtomicBool,
     events: &mpsc::UnboundedSender<ConnectionEvent>,
@@ -25,16 +25,16 @@ pub(super) async fn beat(
     let mut missed = 0;
     loop {
         beat.tick().await;
-        if shared.hello.get().is_none() {
+        if peer.link.hello.get().is_none() {
             continue;
         }
         // A paused peer cannot answer.
-        missed = if heard.swap(false, Ordering::Relaxed) || shared.faults.is_paused() { 0 } else { missed + 1 };
+        missed = if heard.swap(false, Ordering::Relaxed) || peer.pause.is_paused() { 0 } else { missed + 1 };
         if missed >= HEARTBEATS_MISSED {
             // Fails if the control process has ended.
             let _ = events.send(ConnectionEvent::Silent);
             return;
         }
-        shared.outbox.send(&message::small(&ToPeer::Ping));
+        peer.link.outbox.send(&message::small(&ToPeer::Ping));
     }
 }

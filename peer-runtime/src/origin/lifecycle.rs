@@ -9,13 +9,17 @@ use std::task::{Context, Poll};
 
 use rustix::io::Errno;
 
-use super::boot;
 use super::handle::{AfterRestart, Restarting};
+use super::incarnation::Incarnation;
+use super::life::Status;
 use super::peer::Peer;
-use super::shared::{How, PeerShared};
+use super::state_machine::Request;
+use super::{address, boot};
 use crate::api::options::Signal;
+use crate::api::verdict::{Cause, Ending, Observation};
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
 use crate::util::io_thread;
 use crate::util::timeouts::{self, PAUSED};
 
@@ -26,26 +30,28 @@ impl Peer {
     /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use [`gone`](Self::gone) to wait.
     ///
     /// # Errors
-    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself.
+    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the test,
+    /// even if it ignores this error.
     pub fn stop(&self) -> Stop {
-        let shared = self.shared();
+        let current = self.current();
         Stop(Box::pin(async move {
-            let done = shared.end(How::Policy, Reason::Stopped).inspect_err(|_| shared.learn_exit())?;
+            let done = current.life.request_stop(Request::Stop(Reason::Stopped));
+            let done = done.map_err(|status| no_process(&current, "stop", status))?;
             if done.await.is_ok() {
                 return Ok(());
             }
             // Another cause ended it first.
-            Err(shared.went_down("stop").await)
+            Err(went_down(&current, "stop").await)
         }))
     }
 
     /// Waits until the peer is gone, whatever ends it, and returns the reason. Then the process has ended, and its name
     /// and ports are free. It waits for the current process, which a [`restart`](Self::restart) ends.
     pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
-        let shared = self.shared();
+        let current = self.current();
         async move {
-            let reason = shared.wait_gone().await;
-            shared.learn_exit();
+            let reason = current.life.wait_gone().await;
+            current.observe(Observation::Reason);
             reason
         }
     }
@@ -58,6 +64,8 @@ impl Peer {
     /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds afterwards. `kill` also
     /// ends a peer that is booting, paused or being stopped. A `stop` in progress then fails with the reason. Behind a
     /// prefix such as `ssh` it kills the prefix, and the node ends with its connection.
+    ///
+    /// A crash that has already begun stays a crash. `kill` gives its signal handler up to 5 s to finish.
     ///
     /// # Errors
     /// `is_noproc` if the peer is already down, or if another cause ended it first.
@@ -76,13 +84,16 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        let shared = self.shared();
+        let current = self.current();
         async move {
-            shared.check_alive("kill", true)?;
-            shared.note("killed by `kill`");
-            shared.faults.kill();
-            let reason = shared.wait_gone().await;
-            if shared.faults.killed_for(&reason) { Ok(()) } else { Err(shared.went_down("kill").await) }
+            check_alive(&current, "kill", true)?;
+            current.console.note("killed by `kill`");
+            current.life.request(Request::Kill);
+            current.life.wait_gone().await;
+            match current.life.ending.get() {
+                Some(ending) if ending.is_by_kill() => Ok(()),
+                _ => Err(went_down(&current, "kill").await),
+            }
         }
     }
 
@@ -142,12 +153,11 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn signal(&self, signal: Signal) -> Result<(), Error> {
-        let shared = self.shared();
-        shared.check_alive("signal", true)?;
-        shared.check_here("signal")?;
-        shared.note(&format!("`signal` sent {signal}"));
-        shared.faults.signal(signal);
-        shared.process.signal(shared.os_pid(), signal);
+        let current = self.current();
+        check_alive(&current, "signal", true)?;
+        address::check_here(&current, "signal")?;
+        current.console.note(&format!("`signal` sent {signal}"));
+        current.life.request(Request::Signal(signal));
         Ok(())
     }
 
@@ -180,7 +190,7 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn pause(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        change(self.shared(), true)
+        change(self.current(), true)
     }
 
     /// Resumes a paused peer (SIGCONT). It has no effect on other peers. OTP has no such function.
@@ -188,7 +198,7 @@ impl Peer {
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        change(self.shared(), false)
+        change(self.current(), false)
     }
 
     /// Restarts the peer with the same name, options and directory. If it still runs, it is stopped as its option
@@ -222,7 +232,7 @@ impl Peer {
         async move {
             let Some(restarting) = Restarting::new(&peer.handle) else {
                 let what = "another restart of the node is in progress";
-                return Err(peer.shared().error(ErrorKind::NoProcess(None), RESTART, what).hint(
+                return Err(peer.current().error(ErrorKind::NoProcess(None), RESTART, what).hint(
                     "wait for it to \
                     finish",
                 ));
@@ -252,6 +262,36 @@ impl Peer {
 
 const RESTART: &str = "restart";
 
+/// The error of `operation` for a peer that is down or stopping.
+fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
+    let (reason, what) = match status.state {
+        PeerState::Down(reason) => (Some(reason.clone()), format!("the node is already down: {reason}")),
+        _ => (None, "the node is already stopping; `gone()` waits until it is down".to_owned()),
+    };
+    peer.error(ErrorKind::NoProcess(reason), operation, what)
+}
+
+/// Returns an error of `operation` if the peer is down, or if it is being stopped and `may_end` is false.
+fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
+    let status = peer.life.status();
+    if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
+        return Err(no_process(peer, operation, status));
+    }
+    Ok(())
+}
+
+/// Waits for the end of the peer, and returns the error of the `operation` that failed because of it.
+async fn went_down(peer: &Incarnation, operation: &str) -> Error {
+    let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
+    let by = match ending.map(Ending::cause) {
+        _ if ending.is_some_and(Ending::is_by_kill) => "was killed",
+        Some(Cause::Requested | Cause::FailedStop) => "was ended",
+        _ => "went down by itself",
+    };
+    let what = format!("the node {by} first: {reason}");
+    peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
+}
+
 fn io_thread_ended(operation: &str) -> Error {
     Error::new(ErrorKind::Io, operation, "the I/O thread has finished")
 }
@@ -263,23 +303,21 @@ async fn restart(peer: &Peer) -> Result<(), Error> {
     let starting = launch_spec.owner.starting();
     // Before anything ends, and again after each wait, since the scope may have ended.
     handle.adopt()?;
-    let old = peer.shared();
-    if let Ok(done) = old.end(How::Policy, Reason::Stopped) {
-        // The result does not matter: `wait_gone` waits for the end in both cases.
-        let _ = done.await;
-    }
-    old.wait_gone().await;
-    let before = old.os_pid();
+    let old = peer.current();
+    // Fails if it is stopping or down.
+    let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
+    old.life.wait_gone().await;
+    let before = old.identity.os_pid();
     drop(old);
     handle.adopt()?;
-    let (shared, booted) = boot::begin(launch_spec, launch_spec.request_again()).await?;
-    shared.note(&format!("restarted by `restart`; the old os pid was {before}"));
-    handle.replace(shared);
+    let (current, booted) = boot::begin(launch_spec, launch_spec.request_again()).await?;
+    current.console.note(&format!("restarted by `restart`; the old os pid was {before}"));
+    handle.replace(current);
     if let Err(error) = handle.adopt() {
-        let shared = peer.shared();
+        let current = peer.current();
         // Fails if the end of the scope has already ended it.
-        let _ = shared.end(How::Kill, Reason::ScopeEnded);
-        shared.wait_gone().await;
+        let _ = current.life.request_stop(Request::Abandon(Reason::ScopeEnded));
+        current.life.wait_gone().await;
         return Err(error);
     }
     drop(starting);
@@ -289,39 +327,44 @@ async fn restart(peer: &Peer) -> Result<(), Error> {
     }
 }
 
-async fn change(shared: Arc<PeerShared>, pauses: bool) -> Result<(), Error> {
+async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
     let operation = if pauses { "pause" } else { "resume" };
     // On the I/O thread, which has the timers, and so that it continues if this future is dropped.
     let changed = io_thread::run(async move {
+        check_alive(&current, operation, false)?;
+        // A pause must neither overtake a signal, nor suspend a crash that has begun.
+        if !current.life.confirm().await {
+            return Err(went_down(&current, operation).await);
+        }
         let changed = {
-            let _turn = shared.faults.turn.lock().await;
+            let _turn = current.pause.turn.lock().await;
             // Under the lock: the end of the peer either undoes the pause, or this check finds it.
-            shared.check_alive(operation, false)?;
-            shared.check_here(operation)?;
+            check_alive(&current, operation, false)?;
+            address::check_here(&current, operation)?;
             let signal = async {
                 if pauses {
-                    shared.faults.pause(&shared.process).await
+                    current.pause.begin(&current.process).await
                 } else {
-                    shared.faults.resume(&shared.process).await
+                    current.pause.end(&current.process).await
                 }
             };
             tokio::select! {
                 biased;
-                _ = shared.process.ended() => None,
-                () = shared.faults.killed() => None,
+                _ = current.process.ended() => None,
+                _ = current.life.wait_gone() => None,
                 changed = signal => Some(changed),
             }
         };
         match changed {
             Some(Ok(())) => {
-                shared.note(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
+                current.console.note(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
                 Ok(())
             }
             Some(Err(error)) => {
                 let (kind, what) = describe(&error);
-                Err(shared.error(kind, operation, what))
+                Err(current.error(kind, operation, what))
             }
-            None => Err(shared.went_down(operation).await),
+            None => Err(went_down(&current, operation).await),
         }
     });
     changed.await.ok_or_else(|| io_thread_ended(operation))?

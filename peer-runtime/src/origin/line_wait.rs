@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use super::incarnation::Incarnation;
 use super::output::{Line, LineReader};
-use super::shared::PeerShared;
+use crate::api::verdict::Observation;
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::state::PeerState;
 use crate::util::io_thread;
@@ -94,7 +95,7 @@ impl fmt::Debug for LinePattern {
 /// ```
 #[must_use = "this does not wait until it is awaited"]
 pub struct LineWait {
-    peer: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     reader: Arc<Mutex<LineReader>>,
     /// `None` accepts any line.
     pattern: Option<LinePattern>,
@@ -106,8 +107,8 @@ pub struct LineWait {
 type RunningWait = Pin<Box<dyn Future<Output = Result<Line, Error>> + Send>>;
 
 impl LineWait {
-    pub(super) fn new(peer: Arc<PeerShared>, reader: Arc<Mutex<LineReader>>, pattern: Option<LinePattern>) -> Self {
-        peer.read();
+    pub(super) fn new(peer: Arc<Incarnation>, reader: Arc<Mutex<LineReader>>, pattern: Option<LinePattern>) -> Self {
+        peer.observe(Observation::Output);
         Self { peer, reader, pattern, timeout: CALL, running: None }
     }
 
@@ -131,23 +132,24 @@ impl LineWait {
     /// # cat.stop().await?; Ok(()) }
     /// ```
     pub fn from_now(self) -> Self {
-        self.reader.lock().skip(&self.peer.output);
+        self.reader.lock().skip(&self.peer.console.output);
         self
     }
 }
 
 async fn wait(
-    peer: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     reader: Arc<Mutex<LineReader>>,
     mut pattern: Option<LinePattern>,
     timeout: Duration,
 ) -> Result<Line, Error> {
     let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line));
-    let mut next = |complete| std::iter::from_fn(|| reader.lock().next_line(&peer.output, complete)).find(&mut is_it);
+    let mut next =
+        |complete| std::iter::from_fn(|| reader.lock().next_line(&peer.console.output, complete)).find(&mut is_it);
     let look = async {
         loop {
             // Taken before the output is read, so that nothing is missed: a peer that is down prints nothing more.
-            let (printed, state) = (peer.printed.notified(), peer.state());
+            let (printed, state) = (peer.console.printed.notified(), peer.life.state());
             match (next(matches!(state, PeerState::Down(_))), state) {
                 (Some(line), _) => return Ok(line),
                 (None, PeerState::Down(reason)) => return Err(reason),
@@ -159,7 +161,7 @@ async fn wait(
     let (kind, what) = match found {
         Some(Ok(line)) => return Ok(line),
         Some(Err(reason)) => {
-            peer.learn_exit();
+            peer.observe(Observation::Error);
             let what = format!("the node went down first: {reason}");
             (ErrorKind::NoProcess(Some(reason)), what)
         }

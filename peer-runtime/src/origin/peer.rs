@@ -12,13 +12,15 @@ use serde::de::DeserializeOwned;
 use super::address;
 use super::call::Call;
 use super::handle::Handle;
+use super::incarnation::Incarnation;
 use super::line_wait::{LinePattern, LineWait};
 use super::output::{Line, LineReader};
-use super::shared::PeerShared;
+use super::send;
 use crate::api::barrier::Barrier;
 use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::Recipient;
 use crate::api::options::StartOptions;
+use crate::api::verdict::Observation;
 use crate::diag::error::Error;
 use crate::diag::state::PeerState;
 use crate::protocol::registry::RemoteFn;
@@ -70,9 +72,9 @@ impl Peer {
     {
         // Only the name of its type is needed.
         let _ = function;
-        let shared = self.shared();
-        let frame = shared.typed(std::any::type_name::<F>(), &|out| F::encode(&args, out));
-        Call::new(shared, shown, frame, codec::from_postcard)
+        let current = self.current();
+        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
+        Call::new(current, shown, frame, codec::from_postcard)
     }
 
     /// Calls the function `name` of `module` on a node of any build, such as another executable. Mirrors the arguments
@@ -102,13 +104,13 @@ impl Peer {
     {
         let signature = format!("{name}{} -> {}", std::any::type_name::<A>(), std::any::type_name::<R>());
         let function = Function::Named { module, name, signature: &signature };
-        let shared = self.shared();
-        let frame = shared.named(function, &args);
-        let decode = match shared.names_encoding() {
+        let current = self.current();
+        let frame = send::named_call(&current, function, &args);
+        let decode = match send::names_encoding(&current) {
             Encoding::Term => crate::term::decode,
             _ => codec::from_message_pack,
         };
-        Call::new(shared, format!("{module}::{name}"), frame, decode)
+        Call::new(current, format!("{module}::{name}"), frame, decode)
     }
 
     /// Calls a function by module and name without waiting for its result, in a node of Erlang.
@@ -126,8 +128,11 @@ impl Peer {
     /// ```
     #[cfg(feature = "erlang")]
     pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
-        let shared = self.shared();
-        shared.note_failure(shared.cast_named(Function::Named { module, name, signature: "" }, &args));
+        let current = self.current();
+        send::note_failure(
+            &current,
+            send::cast_named(&current, Function::Named { module, name, signature: "" }, &args),
+        );
     }
 
     /// Runs a text in a node of Erlang, and returns its value: a text of Elixir if the node was started with
@@ -146,7 +151,7 @@ impl Peer {
     /// ```
     #[cfg(feature = "erlang")]
     pub fn eval<R: DeserializeOwned>(&self, code: impl Into<String>) -> super::erlang::Eval<R> {
-        super::erlang::Eval::new(self.shared(), code.into())
+        super::erlang::Eval::new(self.current(), code.into())
     }
 
     /// Calls `function` on the node, and does not wait for it. The console shows its errors. Mirrors OTP's `cast/4`.
@@ -155,8 +160,8 @@ impl Peer {
         F: RemoteFn<A, M>,
     {
         let _ = function;
-        let shared = self.shared();
-        shared.note_failure(shared.cast(std::any::type_name::<F>(), &|out| F::encode(&args, out)));
+        let current = self.current();
+        send::note_failure(&current, send::cast(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out)));
     }
 
     /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one mailbox arrive in
@@ -173,8 +178,8 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
-        let shared = self.shared();
-        shared.note_failure(shared.send(to.into().0, &message));
+        let current = self.current();
+        send::note_failure(&current, send::message(&current, to.into().0, &message));
     }
 
     /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share its barriers. Use it in
@@ -191,10 +196,10 @@ impl Peer {
     /// A test that reads `Down` has noticed the crash, which then does not fail it. To log the state, print the `Peer`
     /// with `{:?}`, which has no such effect.
     pub fn state(&self) -> PeerState {
-        let shared = self.shared();
-        let state = shared.state();
+        let current = self.current();
+        let state = current.life.state();
         if matches!(state, PeerState::Down(_)) {
-            shared.learn_exit();
+            current.observe(Observation::Reason);
         }
         state
     }
@@ -202,7 +207,7 @@ impl Peer {
     /// Returns the full name of the node, `name@host`. Behind a prefix such as `ssh`, the host is `nohost` until the
     /// node has started. A node of Erlang can have another host in its cluster: call `erlang:node/0` there.
     pub fn node(&self) -> String {
-        self.shared().node()
+        self.current().identity.node()
     }
 
     /// Returns the IP address at which the test and other nodes reach this peer: 127.0.0.1 on this machine, and an address
@@ -211,7 +216,7 @@ impl Peer {
     /// The node gets the same address from [`node::ip`](crate::node::ip). The variable `PEER_IP` chooses another one, in
     /// the option `env` or on the host. Set it for a node behind an `exec` prefix, whose host the origin does not know.
     pub fn ip(&self) -> IpAddr {
-        address::ip(&self.shared())
+        address::ip(&self.current())
     }
 
     /// Returns the address of a port of this peer, at its [`ip`](Self::ip).
@@ -244,7 +249,7 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
-        if let Some(host) = self.shared().other_host() {
+        if let Some(host) = address::other_host(&self.current()) {
             let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
             return Err(Error::new(crate::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
@@ -276,9 +281,7 @@ impl Peer {
     ///
     /// Behind a prefix, it is that of the prefix until the node has reported its own.
     pub fn os_pid(&self) -> Option<u32> {
-        let shared = self.shared();
-        let is_here = shared.process.is_here() && shared.check_here("").is_ok();
-        is_here.then(|| shared.os_pid())
+        address::local_pid(&self.current())
     }
 
     /// Writes `bytes` to the standard input of the peer. It never waits for a reader.
@@ -286,8 +289,7 @@ impl Peer {
     /// # Errors
     /// The peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
     pub fn input(&self, bytes: impl AsRef<[u8]>) -> Result<(), Error> {
-        let shared = self.shared();
-        shared.feed(bytes.as_ref()).inspect_err(|_| shared.learn_exit())
+        send::feed(&self.current(), bytes.as_ref())
     }
 
     /// Ends the standard input of the peer: readers find the end of the file after what was written.
@@ -295,9 +297,9 @@ impl Peer {
     /// # Errors
     /// The same as [`input`](Self::input).
     pub fn end_input(&self) -> Result<(), Error> {
-        let shared = self.shared();
-        shared.read();
-        shared.feed_end().inspect_err(|_| shared.learn_exit())
+        let current = self.current();
+        current.observe(Observation::Output);
+        send::feed_end(&current)
     }
 
     /// Returns what the peer and its children have printed so far, on standard output and standard error. The last
@@ -316,9 +318,9 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn output(&self) -> Vec<Line> {
-        let shared = self.shared();
-        shared.read();
-        LineReader::all(&shared.output)
+        let current = self.current();
+        current.observe(Observation::Output);
+        LineReader::all(&current.console.output)
     }
 
     /// Waits for the next line that the peer prints, and takes it: all clones of this handle return each line only
@@ -338,9 +340,9 @@ impl Peer {
     /// # bc.stop().await?; Ok(()) }
     /// ```
     pub fn next_line(&self) -> LineWait {
-        let shared = self.shared();
-        let reader = Arc::clone(&shared.taken);
-        LineWait::new(shared, reader, None)
+        let current = self.current();
+        let reader = Arc::clone(&current.console.taken);
+        LineWait::new(current, reader, None)
     }
 
     /// Waits for a line that contains a text, or for which a closure returns `true`, and returns the line. It begins
@@ -362,11 +364,13 @@ impl Peer {
     /// # server.stop().await?; Ok(()) }
     /// ```
     pub fn wait_for_line(&self, pattern: impl Into<LinePattern>) -> LineWait {
-        LineWait::new(self.shared(), Arc::default(), Some(pattern.into()))
+        LineWait::new(self.current(), Arc::default(), Some(pattern.into()))
     }
 
     /// Returns how the process ended, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns `None` until
     /// the peer is down. Behind a prefix that keeps running, such as `ssh`, it is the status of the prefix.
+    ///
+    /// A test that reads the status expects it: a crash or a failed stop then does not fail the test.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -377,14 +381,28 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn exit_status(&self) -> Option<ExitStatus> {
-        matches!(self.state(), PeerState::Down(_)).then(|| self.shared().exit_status())?
+        let current = self.current();
+        current.life.is_down().then(|| {
+            current.observe(Observation::ExitStatus);
+            current.process.exit_status()
+        })?
     }
 }
 
 impl Peer {
     /// The current process of the peer, which a restart replaces.
-    pub(crate) fn shared(&self) -> Arc<PeerShared> {
+    pub(crate) fn current(&self) -> Arc<Incarnation> {
         self.handle.current()
+    }
+
+    /// Receives the unexpected exits of this peer from now on, across its restarts.
+    #[cfg(feature = "faults")]
+    pub(crate) fn exits(&self) -> tokio::sync::broadcast::Receiver<Arc<crate::api::unexpected_exit::UnexpectedExit>> {
+        self.handle.launch_spec.exits.subscribe()
+    }
+
+    pub(crate) fn from_handle(handle: Arc<Handle>) -> Self {
+        Self { handle }
     }
 
     pub(crate) fn is(&self, other: &Self) -> bool {
@@ -396,17 +414,11 @@ impl Peer {
     }
 }
 
-impl From<Arc<Handle>> for Peer {
-    fn from(handle: Arc<Handle>) -> Self {
-        Self { handle }
-    }
-}
-
 impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Peer")
             .field("node", &self.node())
-            .field("state", &self.shared().state())
+            .field("state", &self.current().life.state())
             .finish_non_exhaustive()
     }
 }

@@ -1,9 +1,9 @@
 //! Explains the end of a peer beyond its exit status.
 
-use std::sync::atomic::Ordering;
-
-use super::faults::KILLED;
-use super::shared::PeerShared;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
+use crate::api::options::Exec;
+use crate::api::verdict::{Cause, Ending, KILLED};
 use crate::diag::reason::Reason;
 use crate::stacks;
 use crate::util::io_thread;
@@ -16,46 +16,34 @@ const UNHANDLED: &str =
     "no crash handler ran, as after a stack overflow in a spawned thread; PEER_TRACE=1 shows the line";
 
 /// Finds out what can be known about a peer that is gone. `is_watched` says that it would have announced a crash.
-pub(super) async fn examine(shared: &PeerShared, reason: &Reason, is_watched: bool) {
-    let site = &shared.crash_site;
+pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
+    let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
     site.wait().await;
     // The exit status of a tool is a result, and not worth reading debug information.
-    let is_result = shared.is_tool() && matches!(reason, Reason::Exited(_));
-    if site.is_known() || is_result || !shared.went_down_by_itself(reason) {
+    let is_result = kind == PeerKind::Tool && matches!(exit, Reason::Exited(_));
+    let is_overdue = ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some());
+    if site.is_known() || is_result || is_overdue || ending.cause() == Cause::Requested {
         return;
     }
-    let is_rust_node = shared.is_node() && !shared.options.is_erlang();
-    match (shared.process.crash_report(reason).await, reason, &shared.options.exec) {
+    let has_launcher = peer.identity.options.exec.as_ref().and_then(Exec::launcher).is_some();
+    match (peer.process.crash_report(exit).await, exit, kind) {
         (Some(report), ..) => site.set(report),
-        (_, &KILLED, _) if shared.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
-        (_, Reason::ConnectionClosed, Some(exec)) if is_rust_node && exec.launcher().is_none() => {
-            site.set_explanation(CLOSED)
-        }
-        (_, &SEGFAULT, None) if is_rust_node && is_watched => site.set_explanation(UNHANDLED),
+        (_, &KILLED, _) if peer.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
+        (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => site.set_explanation(CLOSED),
+        (_, &SEGFAULT, PeerKind::Node) if is_watched => site.set_explanation(UNHANDLED),
         _ => {}
     }
 }
 
 /// Records where a server is whose boot has timed out. Call it before the server is killed.
-pub(super) async fn find_hang(shared: &PeerShared) {
+pub(super) async fn find_hang(peer: &Incarnation) {
     // Other processes have no source lines of the user, or cannot be sampled.
-    if !shared.process.is_traced() {
+    if !peer.process.is_traced() {
         return;
     }
-    let pid = shared.process.pid;
+    let pid = peer.process.pid;
     let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
     if let Some(Ok(Some(place))) = io_thread::within(Deadline::after(NAMES), place).await {
-        shared.crash_site.set_explanation(&format!("its main thread was {place}"));
+        peer.crash_site.set_explanation(&format!("its main thread was {place}"));
     }
-}
-
-/// The trap that ended a peer while it was being stopped. It may have been in its crash handler before the request.
-pub(super) async fn trap_in_stop(shared: &PeerShared, reason: &Reason) -> Option<Reason> {
-    // A halt runs the destructors of C libraries beside the threads that use them. The server is not to blame for that.
-    let is_judged =
-        matches!(reason, Reason::Stopped | Reason::ScopeEnded) && !shared.has_halted.load(Ordering::Acquire);
-    if !is_judged || !shared.process.has_ended() {
-        return None;
-    }
-    Some(shared.process.ended().await).filter(Reason::is_trap)
 }

@@ -101,10 +101,10 @@ impl Readiness {
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
-        if context.shared.options.input == Input::Fed {
-            context.shared.outbox.open(stdin)?;
+        if context.peer.identity.options.input == Input::Fed {
+            context.peer.link.outbox.open(stdin)?;
         } else {
-            context.shared.outbox.close();
+            context.peer.link.outbox.close();
             drop(stdin);
         }
         self.observe(context, stdout, console, tasks)
@@ -149,9 +149,9 @@ impl Readiness {
                 context.report(ConnectionEvent::Ready);
             }
         };
-        connection::relay_console(Arc::clone(&context.shared), source, reader, context.ending.clone(), seen).await;
+        connection::relay_console(Arc::clone(&context.peer), source, reader, context.ending.clone(), seen).await;
         // Not if the origin has ended the program, which closes the console, too.
-        if search.is_some() && !context.shared.process.is_to_end() {
+        if search.is_some() && !context.peer.process.is_to_end() {
             self.found.lock().last = Some("it has closed its output".to_owned());
         }
     }
@@ -164,7 +164,7 @@ impl Readiness {
                 Look::Ready => return context.report(ConnectionEvent::Ready),
                 Look::NotYet(last) => self.found.lock().last = Some(last),
                 Look::Never(problem) => {
-                    context.shared.note("stopped, because its probe cannot run");
+                    context.peer.console.note("stopped, because its probe cannot run");
                     self.found.lock().problem = Some(problem);
                     return context.report(ConnectionEvent::Ended(Some(Reason::Stopped)));
                 }
@@ -179,7 +179,7 @@ impl Readiness {
     }
 
     async fn look(&self, context: &ConnectionContext) -> Look {
-        let options = &context.shared.options;
+        let options = &context.peer.identity.options;
         let mut ending = context.ending.clone();
         match &self.sign {
             ReadyCondition::Spawned | ReadyCondition::Line(_) => Look::Ended,
@@ -240,7 +240,7 @@ impl Readiness {
     }
 
     async fn spawn(&self, context: &ConnectionContext, probe: &Exec) -> io::Result<Spawned> {
-        let options = &context.shared.options;
+        let options = &context.peer.identity.options;
         let mut request = launch::beside(probe, options);
         net::enter(options, &mut request).await.map_err(io::Error::other)?;
         host::spawn_beside(options, request).await

@@ -29,7 +29,9 @@ pub(crate) use clone::spawn;
 pub(crate) use crash::catch_crashes;
 #[cfg(stacks)]
 pub(crate) use crash::{CRASH_SIGNALS, has_exit_site};
-pub(crate) use crash::{announce_crashes, crash_is_seen, expect_exit, report_stack_overflow, watch_this_thread};
+pub(crate) use crash::{
+    announce_crashes, crash_is_seen, expect_exit, has_unseen_crash, report_stack_overflow, watch_this_thread,
+};
 pub(crate) use files::{
     OPEN_TO_ENTER, RECEIVE_PRIVATELY, input_of_origin, stderr_of_parent, terminal_variable, written_files,
 };
@@ -39,7 +41,7 @@ pub(crate) use inspect::*;
 pub(crate) use last_words::save_last_words;
 pub(crate) use leases::{LOCK_RETRY, NameLease, open_lock};
 pub(crate) use libraries::libraries;
-pub(crate) use machine::{available_memory, core_pattern, is_dumping_core, out_of_memory_kills};
+pub(crate) use machine::{available_memory, awaits_crash_signal, core_pattern, is_dumping_core, out_of_memory_kills};
 pub(crate) use orphans::{Orphans, dies_with_parent, has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
 pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set_session_priority, waits_of_main};
 pub(crate) use ports::{default_interface, ephemeral_ports, is_listed_for_udp, network_identity, reserved_ports};

@@ -7,7 +7,7 @@ use super::peers::Peers;
 use crate::api::barrier::{Arrival, Broken, Members, Verdict, Who};
 use crate::diag::error::Break;
 use crate::diag::reason::Reason;
-use crate::origin::{PeerShared, Snapshot};
+use crate::origin::{Incarnation, Snapshot};
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
@@ -98,36 +98,43 @@ impl Barriers {
         matches!(*self.participants.lock(), Participants::NodesAndOrigin)
     }
 
-    fn nodes(&self) -> Vec<Arc<PeerShared>> {
+    fn nodes(&self) -> Vec<Arc<Incarnation>> {
         let mut nodes = self.peers.nodes();
         if let Participants::Ranks { names, .. } = &*self.participants.lock() {
-            nodes.retain(|node| names.iter().any(|name| name == node.name()));
+            nodes.retain(|node| names.iter().any(|name| **name == *node.identity.name));
         }
         nodes
     }
 
     /// Records an arrival. `caller` is set if a thread of another scope arrives.
-    pub(super) fn arrive(self: &Arc<Self>, who: Who, caller: Option<Caller>, arrival: Arrival) {
+    pub(super) fn arrive(self: &Arc<Self>, who: Who, caller: Option<Caller>, arrival: Arrival, is_for_test: bool) {
         let mut table = self.table.lock();
-        let answers = self.arrived(&mut table, who, caller, arrival);
+        let answers = self.arrived(&mut table, who, caller, arrival, is_for_test);
         drop(table);
         answer(answers);
     }
 
-    fn arrived(self: &Arc<Self>, table: &mut Table, who: Who, caller: Option<Caller>, mut arrival: Arrival) -> Answers {
+    fn arrived(
+        self: &Arc<Self>,
+        table: &mut Table,
+        who: Who,
+        caller: Option<Caller>,
+        mut arrival: Arrival,
+        is_for_test: bool,
+    ) -> Answers {
         if arrival.members == Members::All && !self.waits_for_origin() {
             arrival.members = Members::Nodes;
         }
         let nodes = self.nodes();
         let (label, by) = match (&who, caller) {
             (Who::Node(name), _) => {
-                let node = nodes.iter().find(|node| node.name() == &**name);
-                (format!("`{}`", node.map_or_else(|| name.to_string(), |node| node.node())), None)
+                let node = nodes.iter().find(|node| node.identity.name == *name);
+                (format!("`{}`", node.map_or_else(|| name.to_string(), |node| node.identity.node())), None)
             }
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
-        let names: Vec<&str> = nodes.iter().map(|node| node.name()).collect();
+        let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
         let Arrival { id, name, members, timeout, answer } = arrival;
         if let Participants::Ranks { left: Some(broken), .. } = &*self.participants.lock()
             && !matches!(members, Members::Count(_))
@@ -137,7 +144,7 @@ impl Barriers {
         if who == Who::Origin && members == Members::All && names.is_empty() && table.closed.is_none() {
             return vec![(answer, Verdict::Broken(self.without_nodes()))];
         }
-        let one = Waiting { id, who: who.clone(), label, by, since: Instant::now(), answer, timer: None };
+        let one = Waiting { id, who: who.clone(), label, by, since: Instant::now(), is_for_test, answer, timer: None };
         let answers = table.arrive(&name, members, one, &names);
         if answers.is_empty() {
             let timer = self.timer(name.clone(), who.clone(), id, timeout);
@@ -186,17 +193,18 @@ impl Barriers {
         self.table.lock().withdraw(who, id);
     }
 
-    /// Breaks the barriers that wait for a node that went down. Returns whether there were any.
-    pub(super) fn node_is_down(&self, name: &str, node: &str, reason: &Reason, output: &str) -> bool {
+    /// Breaks the barriers that wait for a node that went down. First calls `observe` if the test learns of that.
+    pub(super) fn node_is_down(&self, name: &str, node: &str, reason: &Reason, output: &str, observe: impl FnOnce()) {
         let meetings = self.table.lock().take_concerned(name);
         let broken = Broken {
             node: Some(node.to_owned()),
             output: output.to_owned(),
             ..Broken::new(Break::Down(reason.clone()), format!("the node went down: {reason}"))
         };
-        let is_noticed = !meetings.is_empty();
+        if meetings.iter().flat_map(|meeting| &meeting.waiting).any(|one| one.is_for_test) {
+            observe();
+        }
         break_all(meetings, &broken);
-        is_noticed
     }
 
     /// The barriers at which `node` waits, and for how long.
@@ -217,8 +225,8 @@ impl Barriers {
         let table = self.table.lock();
         let waits = table.waits(|one| one.by == Some(scope));
         let describe = |wait: Wait| {
-            let missing = nodes.iter().filter(|node| !table.has_arrived(node.name(), &wait.name));
-            let missing: Vec<String> = missing.map(|node| format!("`{}`", node.node())).collect();
+            let missing = nodes.iter().filter(|node| !table.has_arrived(&node.identity.name, &wait.name));
+            let missing: Vec<String> = missing.map(|node| format!("`{}`", node.identity.node())).collect();
             let missing = if missing.is_empty() { String::new() } else { format!("; missing: {}", missing.join(", ")) };
             format!("`{}`, for {}{missing}", wait.name, timeouts::tenths(wait.time))
         };

@@ -10,7 +10,9 @@ use super::current;
 use super::handle::Scope;
 use super::route;
 use crate::api::barrier::{Arrival, BarrierGate, Who};
-use crate::api::owner::{PeerEvent, PeerEvents};
+use crate::api::observation;
+use crate::api::owner::{Owner, PeerEvent, PeerEvents};
+use crate::api::verdict::Observation;
 use crate::diag::error::Error;
 use crate::origin::{Adopter, Handle, Peer};
 
@@ -32,8 +34,11 @@ impl PeerEvents for Scope {
             PeerEvent::Exited(exit) if self.is_test() => self.0.incidents.exited(exit),
             PeerEvent::Exited(_) => {}
             PeerEvent::PanicReceived(location) => self.0.incidents.panic_received(name, location),
-            PeerEvent::Crashed(_) if self.0.incidents.is_late(name) => {}
-            PeerEvent::Crashed(report) => {
+            PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
+            // The console of a program already shows its escalated stops and its power losses.
+            PeerEvent::Caveat(_) => {}
+            PeerEvent::Crashed { at, is_trap: false, .. } if self.0.incidents.is_late(at) => {}
+            PeerEvent::Crashed { report, .. } => {
                 let Some(listener) = &self.0.listener else {
                     // The scope belongs to this program, so the program exits with the peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
@@ -44,12 +49,17 @@ impl PeerEvents for Scope {
                 // Only the first line: the report of a test describes all its peers anyway.
                 listener(report.lines().next().unwrap_or_default().to_owned());
             }
-            PeerEvent::Down { node, reason, output } => {
-                if self.barriers().node_is_down(name, node, reason, output) {
-                    self.0.incidents.learn(name);
-                }
+            PeerEvent::Down { node, reason, output, observations } => {
+                self.barriers().node_is_down(name, node, reason, output, || observations.add(Observation::Error));
             }
         }
+    }
+}
+
+impl Owner for Scope {
+    fn errors_reach_test(&self) -> bool {
+        // A test may use the peers of its group.
+        observation::is_for_test(current::test().as_ref().unwrap_or(self).consumers())
     }
 }
 
@@ -58,7 +68,7 @@ impl BarrierGate for Scope {
         // A test that shares the nodes of a group arrives at a barrier of the group.
         let other = current::entered().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
-        self.barriers().arrive(who, caller, arrival);
+        self.barriers().arrive(who, caller, arrival, self.errors_reach_test());
     }
 
     fn withdraw(&self, who: &Who, id: u64) {
@@ -88,7 +98,7 @@ impl Adopter for Scope {
     }
 
     fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
-        let peer = Peer::from(Arc::clone(handle));
+        let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check("starting a peer"))?;
         route::add_peer(&peer);
         Ok(())

@@ -15,16 +15,16 @@ use super::peers::Peers;
 use super::printed_panics::PrintedPanic;
 use super::{program, route};
 use crate::api::mailbox::Mailboxes;
+use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
+use crate::diag::caveat::Caveats;
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::fault_band::{BandSpan, FaultBand};
 use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
-use crate::diag::reason::Reason;
-use crate::diag::state::PeerState;
 use crate::net::ScopeNetwork;
 use crate::node;
-use crate::origin::{self, How, Peer, Snapshot, Start};
+use crate::origin::{self, Peer, Snapshot, Start};
 use crate::process::host::Stay;
 use crate::resources::Resources;
 use crate::util::bounded_log::BoundedLog;
@@ -78,6 +78,8 @@ pub(super) struct Shared {
     pub(super) listener: Option<Listener>,
     pub(super) leaks: Mutex<Vec<Leak>>,
     pub(super) incidents: Incidents,
+    caveats: Arc<Caveats>,
+    consumers: Arc<Consumers>,
     /// The scopes of the groups around it, whose peers it may use.
     outer: Vec<Scope>,
     comments: Mutex<BoundedLog<String>>,
@@ -123,6 +125,8 @@ impl Scope {
             listener,
             leaks: Mutex::default(),
             incidents: Incidents::default(),
+            caveats: Arc::default(),
+            consumers: Arc::default(),
             network: ScopeNetwork::inside(outer.last().map(Self::network)),
             outer,
             comments: Mutex::new(BoundedLog::new(COMMENTS)),
@@ -219,6 +223,16 @@ impl Scope {
     /// The unexpected exits of its peers, and the panics that callers received.
     pub(crate) fn incidents(&self) -> &Incidents {
         &self.0.incidents
+    }
+
+    /// What makes a pass prove less than it seems to.
+    pub(crate) fn caveats(&self) -> &Arc<Caveats> {
+        &self.0.caveats
+    }
+
+    /// Its history operations and cleanups in progress.
+    pub(crate) fn consumers(&self) -> &Arc<Consumers> {
+        &self.0.consumers
     }
 
     /// The panics that its peers printed, except those that a caller received as an error.
@@ -320,6 +334,13 @@ impl Scope {
         lines
     }
 
+    /// Waits until the linked peers that have begun to end are gone, so that its incidents are complete.
+    pub(crate) async fn finish_crashes(&self) {
+        for peer in self.0.peers.ending().await {
+            peer.life.wait_gone().await;
+        }
+    }
+
     /// Ends the scope: stops all linked peers as their policies say, and waits until they are gone. Resumes the other
     /// peers.
     pub(crate) async fn end(&self, why: &str) {
@@ -327,15 +348,12 @@ impl Scope {
     }
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
-    pub(crate) async fn end_before(&self, why: &str, too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        let running: Vec<_> = self.0.peers.linked();
-        if !running.is_empty() {
-            // A control connection may have closed a moment ago.
-            io_thread::run(io_thread::arrived()).await;
-        }
-        for peer in running {
-            // Records the time of those that are ending already.
-            let _ = peer.is_exiting();
+    pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
+        tokio::select! {
+            biased;
+            // A crash that has begun by now is not a consequence of this end.
+            _ = self.0.peers.ending() => {}
+            () = &mut too_late => too_late = Box::pin(std::future::ready(())),
         }
         self.0.incidents.end();
         // The first reason counts.
@@ -343,14 +361,12 @@ impl Scope {
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
         self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
         self.network().heal_at_end().await;
-        let longest = linked.iter().map(|peer| peer.shared().grace()).filter(|grace| *grace != UNLIMITED).max();
+        let longest =
+            linked.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
         let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
-        for peer in &linked {
-            // Fails for a peer that is ending already.
-            let _ = peer.shared().end(How::Policy, Reason::ScopeEnded);
-        }
+        linked.iter().for_each(|peer| peer.current().life.end_with_scope());
         for peer in others {
-            peer.shared().undo_pause().await;
+            peer.current().undo_pause().await;
         }
         let in_order = async {
             // A start that takes longer fails, since the scope has ended.
@@ -363,10 +379,10 @@ impl Scope {
             () = too_late => None,
         };
         if gone.is_none() {
-            linked.iter().for_each(|peer| peer.shared().kill_now());
+            linked.iter().for_each(|peer| peer.current().life.abandon_with_scope());
             all_gone(&linked).await;
         }
-        let down = self.0.peers.all().into_iter().filter(|peer| matches!(peer.shared().state(), PeerState::Down(_)));
+        let down = self.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down());
         leave_hosts(down).await;
         self.0.resources.ports.give_back();
         self.0.console.flush();
@@ -382,13 +398,13 @@ impl Scope {
 
 async fn all_gone(peers: &[Peer]) {
     for peer in peers {
-        peer.shared().wait_gone().await;
+        peer.current().life.wait_gone().await;
     }
 }
 
 /// Ends the hosts that were made for these peers, all at once. Peers that still run need theirs.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
-    let elsewhere = peers.map(|peer| peer.shared()).filter(|peer| peer.stay().is_some());
+    let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.stay().is_some());
     let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(origin::remove_host(peer))).collect();
     for left in leaving {
         let _ = left.await; // A task that panicked has left nothing to wait for.

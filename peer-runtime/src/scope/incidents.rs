@@ -6,6 +6,7 @@ use std::time::Instant;
 use super::printed_panics::PrintedPanic;
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::Verdict;
 use crate::util::mutex::Mutex;
 
 /// How many received panics are kept.
@@ -16,11 +17,10 @@ pub(crate) struct Incidents(Mutex<State>);
 
 #[derive(Default)]
 struct State {
+    /// The exits that no report has dealt with.
     exits: Vec<Arc<UnexpectedExit>>,
     /// When the scope began to end. Peers that lose each other from then on may exit for that reason.
     ended: Option<Instant>,
-    /// The peers that exited after that.
-    late: Vec<String>,
     /// The panics that a caller received as an error: the node and the location of each.
     received_panics: Vec<(String, String)>,
 }
@@ -33,22 +33,16 @@ impl Incidents {
 
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
-        if state.ended.is_some_and(|ended| exit.at > ended) && !exit.reason.is_trap() {
-            state.late.push(exit.node.clone());
-            return;
+        // A test may crash its nodes thousands of times.
+        if state.exits.len() == state.exits.capacity() {
+            state.exits.retain(|exit| exit.verdict(Instant::now(), None, Crashes::Fail) != Verdict::Expected);
         }
-        state.exits.retain(|exit| !exit.is_known());
         state.exits.push(exit);
     }
 
-    /// Records that the test knows that the peer `node` is down.
-    pub(super) fn learn(&self, node: &str) {
-        self.0.lock().exits.iter().filter(|exit| exit.node == node).for_each(|exit| exit.learn());
-    }
-
-    /// Whether the peer `node` exited when the scope was ending already.
-    pub(super) fn is_late(&self, node: &str) -> bool {
-        self.0.lock().late.iter().any(|late| late == node)
+    /// Whether the scope was ending already at this time.
+    pub(super) fn is_late(&self, at: Instant) -> bool {
+        self.0.lock().ended.is_some_and(|ended| at > ended)
     }
 
     pub(super) fn panic_received(&self, node: &str, location: &str) {
@@ -71,16 +65,28 @@ impl Incidents {
         });
     }
 
-    /// The unexpected exits of linked peers that the test does not know about, oldest first.
-    pub(crate) fn unknown_exits(&self) -> Vec<Arc<UnexpectedExit>> {
-        self.0.lock().exits.iter().filter(|exit| !exit.is_known()).cloned().collect()
+    /// The unexpected exits of linked peers, in the order of their reports.
+    pub(crate) fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
+        self.0.lock().exits.clone()
     }
 
-    /// The unknown exits that are crashes with this `policy`. Peers without a policy of their own have `default`.
-    pub(crate) fn unnoticed_crashes(&self, policy: Crashes, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
-        let mut exits = self.unknown_exits();
-        exits.retain(|exit| exit.is_crash() && exit.policy.unwrap_or(default) == policy);
+    /// The exits that have this verdict now, oldest first. Peers without a policy of their own have `default`.
+    pub(crate) fn judged(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
+        let (state, now) = (self.0.lock(), Instant::now());
+        let has_it = |exit: &&Arc<UnexpectedExit>| exit.verdict(now, state.ended, default) == verdict;
+        let mut exits: Vec<_> = state.exits.iter().filter(has_it).cloned().collect();
         exits.sort_by_key(|exit| exit.at);
         exits
+    }
+
+    /// Like [`judged`](Self::judged), for a caller that reports these exits. No later report repeats them.
+    pub(crate) fn take(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
+        let exits = self.judged(verdict, default);
+        self.forget(|exit| exits.iter().any(|taken| std::ptr::eq(&**taken, exit)));
+        exits
+    }
+
+    pub(crate) fn forget(&self, is_dealt_with: impl Fn(&UnexpectedExit) -> bool) {
+        self.0.lock().exits.retain(|exit| !is_dealt_with(exit));
     }
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::diag::error::Error;
-use crate::diag::state::PeerState;
-use crate::origin::{Peer, PeerShared, Snapshot};
+use crate::origin::{Incarnation, Peer, Snapshot};
 use crate::process::host::Stay;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
@@ -60,12 +59,12 @@ impl Peers {
         if entries.iter().any(|(known, _)| known.is(peer)) {
             return Ok(());
         }
-        let down = |(peer, _): &(Peer, bool)| matches!(peer.shared().state(), PeerState::Down(_));
+        let down = |(peer, _): &(Peer, bool)| peer.current().life.is_down();
         if entries.iter().filter(|entry| down(entry)).count() > REMEMBERED
             && let Some(oldest) = entries.iter().position(down)
         {
             let (forgotten, _) = entries.remove(oldest);
-            if let Some(stay) = forgotten.shared().stay() {
+            if let Some(stay) = forgotten.current().identity.stay() {
                 io_thread::spawn(stay.leave());
             }
         }
@@ -94,7 +93,7 @@ impl Peers {
     }
 
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
-        self.entries.lock().iter().map(|(peer, _)| Snapshot::of(&peer.shared())).collect()
+        self.entries.lock().iter().map(|(peer, _)| Snapshot::of(&peer.current())).collect()
     }
 
     pub(super) fn all(&self) -> Vec<Peer> {
@@ -103,18 +102,28 @@ impl Peers {
 
     /// The stays of its peers on other hosts.
     pub(super) fn stays(&self) -> Vec<Stay> {
-        self.entries.lock().iter().filter_map(|(peer, _)| peer.shared().stay()).collect()
+        self.entries.lock().iter().filter_map(|(peer, _)| peer.current().identity.stay()).collect()
     }
 
     /// The linked peers that are not down.
-    pub(super) fn linked(&self) -> Vec<Arc<PeerShared>> {
-        let is_up = |peer: &Arc<PeerShared>| !matches!(peer.state(), PeerState::Down(_));
-        self.entries.lock().iter().filter(|(_, linked)| *linked).map(|(peer, _)| peer.shared()).filter(is_up).collect()
+    pub(super) fn linked(&self) -> Vec<Arc<Incarnation>> {
+        let is_up = |peer: &Arc<Incarnation>| !peer.life.is_down();
+        self.entries.lock().iter().filter(|(_, linked)| *linked).map(|(peer, _)| peer.current()).filter(is_up).collect()
+    }
+
+    /// The linked peers that had begun to end by themselves. Waits until their processes have exited.
+    pub(super) async fn ending(&self) -> Vec<Arc<Incarnation>> {
+        let asked: Vec<_> = self.linked().into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
+        let mut ending = Vec::new();
+        for (is_running, peer) in asked {
+            ending.extend((!is_running.await).then_some(peer));
+        }
+        ending
     }
 
     /// The nodes that can be called and are not down.
-    pub(super) fn nodes(&self) -> Vec<Arc<PeerShared>> {
-        let is_up = |peer: &Arc<PeerShared>| peer.is_node() && !matches!(peer.state(), PeerState::Down(_));
-        self.entries.lock().iter().map(|(peer, _)| peer.shared()).filter(is_up).collect()
+    pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
+        let is_up = |peer: &Arc<Incarnation>| peer.identity.kind.dialect().is_some() && !peer.life.is_down();
+        self.entries.lock().iter().map(|(peer, _)| peer.current()).filter(is_up).collect()
     }
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use crate::api::mailbox::{Mailboxes, Message, ROOT, Target, home};
 use crate::node;
-use crate::origin::{Handle, Peer};
+use crate::origin::{self, Handle, Peer};
 use crate::os;
 use crate::util::mutex::Mutex;
 
@@ -59,9 +59,10 @@ pub(super) fn send(message: Message, patient: bool) -> Result<(), String> {
             None => Err(format!("dropped a message for mailbox `{name}`: its scope has ended")),
         };
     }
-    let peers: Vec<_> = PEERS.lock().iter().filter_map(|peer| Some(Peer::from(peer.upgrade()?).shared())).collect();
-    match peers.iter().find(|peer| peer.home() == Some(*its_home)) {
-        Some(peer) => peer.post(&message).map_err(|error| error.to_string()),
+    let peers: Vec<_> =
+        PEERS.lock().iter().filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current())).collect();
+    match peers.iter().find(|peer| peer.link.home() == Some(*its_home)) {
+        Some(peer) => origin::post(peer, &message).map_err(|error| error.to_string()),
         None if node::post_up(&message, patient) => Ok(()),
         None => Err(format!("dropped a message for mailbox `{name}`: unknown address")),
     }

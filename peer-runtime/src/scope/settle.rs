@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::current;
 use super::handle::Scope;
 use crate::diag::panic::Record;
+use crate::origin;
 use crate::util::io_thread;
 use crate::util::timeouts::READ;
 
@@ -20,7 +21,7 @@ pub(crate) fn settle(scope: &Scope) {
     let (mut has_peers, mut exiting) = (false, Vec::new());
     for peer in peers {
         has_peers = true;
-        if peer.is_exiting() {
+        if origin::look_for_end(&peer) {
             exiting.push(peer);
         }
     }
@@ -31,7 +32,7 @@ pub(crate) fn settle(scope: &Scope) {
             // Fails, here and below, if the receiver has timed out.
             let _ = done.send(());
             for peer in exiting {
-                peer.wait_gone().await;
+                peer.life.wait_gone().await;
             }
             let _ = done.send(());
         });

@@ -53,11 +53,23 @@ pub(super) struct Controller {
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
     /// Why the image may lack something that was synced. The peer runs on, but a power loss is refused.
     problem: Option<io::Error>,
+    /// The first file that the peer has synced outside its directory since the last power loss.
+    synced_outside: Option<PathBuf>,
+    /// Whether the peer has ever synced anything on this disk.
+    has_synced: bool,
 }
 
 impl Controller {
     pub(super) fn new(image: Image, faults: Faults) -> Self {
-        Self { image, faults, pending: VecDeque::new(), watchers: Vec::new(), problem: None }
+        Self {
+            image,
+            faults,
+            pending: VecDeque::new(),
+            watchers: Vec::new(),
+            problem: None,
+            synced_outside: None,
+            has_synced: false,
+        }
     }
 
     pub(super) fn run(mut self, jobs: &Receiver<Job>) {
@@ -73,6 +85,10 @@ impl Controller {
     /// Answers the syncs that are due. Returns the time until the next one is.
     fn advance(&mut self) -> Duration {
         let fault = self.faults.sync();
+        if !self.pending.is_empty() {
+            self.has_synced = true;
+            self.faults.met_sync();
+        }
         if fault == Some(SyncFault::Hold) {
             if let Some(sync) = self.pending.front() {
                 // A watcher may have given up.
@@ -136,7 +152,10 @@ impl Controller {
 
     fn refusal(&mut self, effect: &Effect) -> io::Result<Option<Errno>> {
         Ok(match effect {
-            Effect::Allocate(inode) if self.faults.is_full() => self.image.locate(inode)?.map(|_| Errno::NOSPC),
+            Effect::Allocate(inode) if self.faults.is_full() => self.image.locate(inode)?.map(|_| {
+                self.faults.refused_write();
+                Errno::NOSPC
+            }),
             Effect::SetUpRing => {
                 self.faults.remark(Remark::Ring, "io_uring is refused (ENOSYS): the disk could not see its syncs");
                 Some(Errno::NOSYS)
@@ -153,7 +172,9 @@ impl Controller {
             Effect::Sync(inode) => {
                 let path = self.image.locate(inode)?;
                 if path.is_none() && inode.kind.is_file() {
-                    let text = format!("syncs {:?} outside its directory, where no disk fault applies", inode.path()?);
+                    let outside = inode.path()?;
+                    let text = format!("syncs {outside:?} outside its directory, where no disk fault applies");
+                    self.synced_outside.get_or_insert(outside);
                     self.faults.remark(Remark::SyncOutside, &text);
                 }
                 Ok(path)
@@ -225,7 +246,8 @@ impl Controller {
         self.image.adopt_changes()?;
         let mut loss = restore(&self.image)?;
         loss.exempt.extend(self.image.exempt.iter().cloned());
-        self.faults.lost_power(&loss.summary());
+        loss.has_synced = self.has_synced || !loss.exempt.is_empty();
+        self.faults.lost_power(&loss, self.synced_outside.take());
         // The next start takes the whole directory as synced.
         self.image = Image::empty(&self.image.names.path)?;
         Ok(loss)

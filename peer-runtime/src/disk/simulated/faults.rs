@@ -1,13 +1,18 @@
 //! The faults that a disk has at the moment, and how reports show them.
 
 use std::collections::HashSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::api::owner::{Owner, PeerEvent};
+use crate::diag::caveat::{Caveat, Doubt};
 use crate::diag::fault_band::FaultBand;
+use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::util::timeouts::display;
+
+const FULL: &str = "the disk is full";
 
 /// A limit of the simulation that the console of a peer mentions once.
 #[derive(PartialEq, Eq, Hash)]
@@ -34,12 +39,27 @@ pub(super) struct Faults {
     full: Option<FaultBand>,
     off: Option<FaultBand>,
     remarked: HashSet<Remark>,
+    /// These stand until the fault meets a sync, until a write is refused, and until a power loss meets a file.
+    no_sync: Option<Caveat>,
+    no_write: Option<Caveat>,
+    no_file: Option<Caveat>,
 }
 
 impl Faults {
     pub(super) fn new(peer: &str, owner: Arc<dyn Owner>) -> Self {
-        let (switches, remarked) = Default::default();
-        Self { peer: peer.to_owned(), owner, switches, sync: None, full: None, off: None, remarked }
+        let (switches, remarked, no_sync, no_write, no_file) = Default::default();
+        Self {
+            peer: peer.to_owned(),
+            owner,
+            switches,
+            sync: None,
+            full: None,
+            off: None,
+            remarked,
+            no_sync,
+            no_write,
+            no_file,
+        }
     }
 
     pub(super) fn sync(&self) -> Option<SyncFault> {
@@ -49,11 +69,21 @@ impl Faults {
 
     pub(super) fn set_sync(&mut self, fault: Option<SyncFault>) {
         self.sync.take().inspect(|(_, band)| band.end());
-        self.sync = fault.map(|fault| match fault {
-            SyncFault::Hold => (fault, self.begin("syncs are held")),
-            SyncFault::Delay(delay) => (fault, self.begin(&format!("syncs take {}", display(delay)))),
-            SyncFault::Fail => (fault, self.begin("syncs fail")),
+        let text = fault.map(|fault| match fault {
+            SyncFault::Hold => "syncs are held".to_owned(),
+            SyncFault::Delay(delay) => format!("syncs take {}", display(delay)),
+            SyncFault::Fail => "syncs fail".to_owned(),
         });
+        self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
+        self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
+    }
+
+    pub(super) fn met_sync(&mut self) {
+        self.no_sync.take().inspect(Caveat::withdraw);
+    }
+
+    pub(super) fn refused_write(&mut self) {
+        self.no_write.take().inspect(Caveat::withdraw);
     }
 
     pub(super) fn end_hold(&mut self) {
@@ -68,7 +98,8 @@ impl Faults {
 
     pub(super) fn set_full(&mut self, is_full: bool) {
         self.full.take().inspect(FaultBand::end);
-        self.full = is_full.then(|| self.begin("the disk is full"));
+        self.full = is_full.then(|| self.begin(FULL));
+        self.no_write = is_full.then(|| self.raise(Doubt::NoWrite(format!("{}: {FULL}", self.peer))));
         self.switches.is_full.store(is_full, Ordering::Release);
     }
 
@@ -77,9 +108,21 @@ impl Faults {
         self.set_full(false);
     }
 
-    pub(super) fn lost_power(&mut self, summary: &str) {
+    /// `outside` is a file that the peer has synced outside its directory.
+    pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
         self.off.take().inspect(FaultBand::end);
-        self.off = Some(self.begin(&format!("power loss ({summary})")));
+        self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
+        let node = || self.peer.clone();
+        // One power loss with files is enough: another one may come before the first write.
+        let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(node())));
+        if loss.had_files() {
+            no_file.withdraw();
+        }
+        self.no_file = Some(no_file);
+        let exempt = loss.exempt().iter().map(|path| Doubt::ExemptFile { node: node(), path: path.clone() });
+        for doubt in outside.map(|path| Doubt::FileOutside { node: node(), path }).into_iter().chain(exempt) {
+            self.raise(doubt);
+        }
     }
 
     pub(super) fn power_on(&mut self) {
@@ -91,6 +134,12 @@ impl Faults {
         if self.remarked.insert(remark) {
             self.owner.event(&self.peer, PeerEvent::Note(text));
         }
+    }
+
+    fn raise(&self, doubt: Doubt) -> Caveat {
+        let caveat = Caveat::new(doubt);
+        self.owner.event(&self.peer, PeerEvent::Caveat(caveat.clone()));
+        caveat
     }
 
     fn begin(&self, text: &str) -> FaultBand {

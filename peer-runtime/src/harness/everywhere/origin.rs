@@ -8,7 +8,7 @@ use crate::api::mailbox::Mailbox;
 use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Test};
 use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
-use crate::origin::{Peer, attach};
+use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};
 use crate::util::io_thread::{self, Pending};
 use crate::util::timeouts::{Deadline, NAMES, UNLIMITED};
@@ -59,7 +59,7 @@ impl Ranks {
         let comments = scope::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // Each node sends this number in its hello.
-        let homes: Vec<u128> = nodes.iter().map(|node| node.shared().home().unwrap_or_default()).collect();
+        let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
             let job = Job {
@@ -108,7 +108,7 @@ impl Ranks {
                 }
                 Err(mut error) => {
                     if let RankError::Panicked { panic, .. } = &mut error {
-                        attach(&self.nodes[rank].shared(), panic);
+                        attach(&self.nodes[rank].current(), panic);
                     }
                     RankCause::Reported(error)
                 }
@@ -141,7 +141,7 @@ impl Ranks {
         while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {}
         // Before the end of a node that crashed is reported, its frames get names.
         let named = Deadline::after(NAMES);
-        while self.running.iter().any(|rank| self.nodes[*rank].shared().is_exiting()) && self.next(named).await {}
+        while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].current())) && self.next(named).await {}
     }
 
     async fn last_comments(&mut self) {

@@ -70,9 +70,9 @@ impl AttemptOutcome {
             return;
         }
         // The loss of the switch is reported by itself.
-        let NetworkReport { notes, traffic, files } = scope.network().report(true).unwrap_or_default();
+        let NetworkReport { doubts, traffic, files } = scope.network().report(true).unwrap_or_default();
         self.has_network_report = true;
-        self.comments.extend(notes.into_iter().chain(traffic));
+        self.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
         files.into_iter().for_each(|(name, content)| scope.attach(name, content));
     }
 

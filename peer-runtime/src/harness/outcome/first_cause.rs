@@ -96,11 +96,12 @@ struct Evidence<'a> {
 impl Evidence<'_> {
     /// The first exit that the test did not ask for, with the panic that led to it. A crash outranks any other panic.
     fn exit(&self, scope: &Scope) -> Option<FirstCause> {
-        let exits = scope.and_outer().flat_map(|scope| scope.incidents().unknown_exits());
-        let exit = exits.filter(|exit| exit.at <= self.failed_at).min_by_key(|exit| (!exit.is_crash(), exit.at))?;
+        let exits = scope.and_outer().flat_map(|scope| scope.incidents().exits());
+        let exit =
+            exits.filter(|exit| exit.may_explain(self.failed_at)).min_by_key(|exit| (!exit.is_crash(), exit.at))?;
         // After a panic, a process exits or aborts. Another signal has another reason.
         let may_follow_panic =
-            !matches!(exit.reason, Reason::Killed(signal) if signal != rustix::process::Signal::ABORT.as_raw());
+            !matches!(exit.ending.exit, Reason::Killed(signal) if signal != rustix::process::Signal::ABORT.as_raw());
         let is_named =
             |panic: &PrintedPanic| exit.explanation.as_ref().is_some_and(|text| text.contains(&panic.location));
         // The last output of a node may be read after its end.
@@ -111,7 +112,7 @@ impl Evidence<'_> {
         if let Some(panic) =
             own.find(|panic| exit.at.saturating_duration_since(panic.at) <= RECENT_PANIC || is_named(panic))
         {
-            return Some(self.of_panic(panic, &format!(" ({})", exit.reason)));
+            return Some(self.of_panic(panic, &format!(" ({})", exit.ending.exit)));
         }
         // A tool may just have finished its work.
         let has_stronger = || {

@@ -197,7 +197,7 @@ impl fmt::Display for Problem {
             Self::UnnoticedCrash(exits) => {
                 let lines: Vec<String> = exits.iter().map(ToString::to_string).collect();
                 f.write_str(&lines.join("\n"))?;
-                if exits.iter().any(|exit| exit.was_stopping) {
+                if exits.iter().any(|exit| exit.was_stopping()) {
                     f.write_str("\n  help: a test that expects this calls `exit_status()` after `stop()`")?;
                 }
                 Ok(())

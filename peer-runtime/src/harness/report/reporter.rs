@@ -126,7 +126,10 @@ impl Reporter {
                 Lines::Json => self.send(&Message::Event(&event)),
             },
             Event::OutputDropped { lines } => self.terminal.note(&notes::dropped(lines)),
-            Event::Noted { name, note } => self.terminal.note(&notes::note(&name, &note)),
+            Event::Noted { name, note } => {
+                self.terminal.note(&notes::note(&name, &note));
+                super::uncaptured::repeat_caveat(&name, &note);
+            }
             Event::Retried(finished) => self.bundles.retried(&finished),
             Event::UnitFinished(finished) => {
                 let result = self.bundles.rendered(&finished);

@@ -1,10 +1,13 @@
-//! Shows skipped and flaky tests under libtest and nextest. Both count them as passed, and hide their output.
+//! Shows skipped and flaky tests, and caveats, under libtest and nextest. Both count such tests as passed, and hide their
+//! output.
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};
 
 use super::plain;
+use super::render::notes;
 use super::render::result::{Rendered, skip_reason};
+use crate::harness::event::Note;
 use crate::harness::outcome::Verdict;
 use crate::os::{self, processes};
 use crate::util::sanitize;
@@ -27,11 +30,22 @@ pub(super) fn announce(Rendered { finished, earlier, .. }: &Rendered<'_>) {
     };
     let line = format!("[peer] `{}` {what}", finished.name);
     plain::print(&line);
+    show_in_nextest(&line);
+}
+
+/// Repeats a note that qualifies a pass where the user of nextest sees it.
+pub(super) fn repeat_caveat(name: &str, note: &Note) {
+    if matches!(note, Note::Caveat(_)) {
+        show_in_nextest(&format!("[peer] {}", notes::note(name, note)));
+    }
+}
+
+fn show_in_nextest(line: &str) {
     if let Some(mut stderr) = stderr_of_nextest() {
         let (before, after) = if stderr.is_terminal() { ("\n", PROGRESS_LINES) } else { ("", 1) };
         // The captured output has the line, too.
         let _ = stderr.write_all(
-            format!("{before}{}{}", sanitize::for_job(&sanitize::text(&line)), "\n".repeat(after)).as_bytes(),
+            format!("{before}{}{}", sanitize::for_job(&sanitize::text(line)), "\n".repeat(after)).as_bytes(),
         );
     }
 }

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use super::booting::Booting;
 use super::cancel::Cancel;
+use super::caveats;
 use super::group_scope::{drop_job, hook_job};
 use super::worker::{Job, Purpose, Worker};
 use crate::api::options::Crashes;
+use crate::api::verdict::Verdict;
 use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
@@ -82,13 +84,14 @@ pub(super) fn run(
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
-    judge_network(test, &mut teardown.outcome, &scope, sink);
+    judge_network(test, &mut teardown.outcome, &scope);
     let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
     teardown.worker.end_scope(why);
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
-    judge_crashes(test, &mut outcome, &scope, sink);
+    judge_crashes(test, &mut outcome, &scope);
     judge_leaks(test, &mut outcome, &scope, sink);
+    note_caveats(test, &mut outcome, &scope, sink);
     note_panics(test, &mut outcome, &scope, sink);
     scope.panics().remove(outcome.problem.as_ref().and_then(Problem::recorded_panic));
     let passes = passes(test, outcome.problem.as_ref());
@@ -223,7 +226,7 @@ impl Teardown<'_> {
     /// Copies the files of the nodes if the test has failed, or is about to fail for an unnoticed crash.
     fn keep_files_of_failure(&mut self) {
         let scope = self.worker.scope();
-        if !self.passes() || !scope.incidents().unnoticed_crashes(Crashes::Fail, self.test.crashes).is_empty() {
+        if !self.passes() || !scope.incidents().judged(Verdict::Fails, self.test.crashes).is_empty() {
             self.outcome.keep_files(scope);
         }
     }
@@ -258,14 +261,11 @@ impl Teardown<'_> {
     }
 }
 
-/// Fails a test whose network has lost its switch. Adds the notes of the network to a test that passes.
-fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
+/// Fails a test whose network has lost its switch. Adds the caveats of the network to a test that passes.
+fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     match scope.network().report(false) {
         Ok(_) if outcome.has_network_report || !passes(test, outcome.problem.as_ref()) => {}
-        Ok(report) => {
-            report.notes.iter().for_each(|note| sink.note(&test.path(), Note::Problem(note.clone())));
-            outcome.comments.extend(report.notes);
-        }
+        Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(scope.caveats().raise(doubt))),
         Err(error) => {
             let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
             outcome.comments.extend(consequence.map(|problem| problem.to_string()));
@@ -274,28 +274,33 @@ fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink:
 }
 
 /// Fails a test that otherwise passes if linked peers crashed unnoticed. The argument `crashes` can prevent that.
-fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
+fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     if test.crashes == Crashes::Ignore {
         // This includes the nodes that the test shares with others.
-        let exits = scope.outer().iter().flat_map(|group| group.incidents().unknown_exits());
-        exits.filter(|exit| exit.at >= scope.since() && exit.policy.is_none()).for_each(|exit| exit.learn());
+        for group in scope.outer() {
+            group.incidents().forget(|exit| exit.at >= scope.since() && exit.policy.is_none());
+        }
     }
-    if !passes(test, outcome.problem.as_ref()) {
-        return;
-    }
-    let exits = scope.incidents().unnoticed_crashes(Crashes::Fail, test.crashes);
-    if !exits.is_empty() {
+    let exits = scope.incidents().judged(Verdict::Fails, test.crashes);
+    if passes(test, outcome.problem.as_ref()) && !exits.is_empty() {
         outcome.problem = Some(Problem::UnnoticedCrash(exits));
     }
-    for exit in scope.and_outer().flat_map(|owner| {
-        let default = if owner.id() == scope.id() { test.crashes } else { Crashes::Fail };
-        owner.incidents().unnoticed_crashes(Crashes::Report, default)
-    }) {
-        // The next test of a group must not report it again.
-        exit.learn();
-        outcome.comments.push(exit.to_string());
-        sink.note(&test.path(), Note::Crashed(exit));
+}
+
+/// Prints what qualifies a pass. A failed test only lists the crashes that are not its problem.
+fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
+    let passes = passes(test, outcome.problem.as_ref());
+    if !passes && !matches!(outcome.problem, Some(Problem::UnnoticedCrash(_) | Problem::Leaked(_))) {
+        return;
     }
+    let mut lines = caveats::of_crashes(scope, test.crashes);
+    lines.extend(scope.outer().iter().flat_map(|group| caveats::of_crashes(group, Crashes::Fail)));
+    if passes {
+        lines.extend(scope.caveats().take_lines());
+    }
+    caveats::print(sink, &test.path(), &lines);
+    // JSON and JUnit reports contain comments, but no notes.
+    outcome.comments.extend(lines);
 }
 
 /// Fails a test that otherwise passes if it leaked processes and has `leaks = "fail"`. Otherwise adds a note, unless

@@ -86,7 +86,7 @@ fn advance(boot: &mut Boot, cx: &mut Context<'_>) {
 /// Runs `each` after a restart of the node. The node owns this callback, so the callback does not own the node.
 fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
     Box::new(move || {
-        let prepared = node.upgrade().map(|node| each(node.into(), rank));
+        let prepared = node.upgrade().map(|node| each(Peer::from_handle(node), rank));
         Box::pin(async move {
             match prepared {
                 Some(prepared) => prepared.await.map_err(|error| Problem::Returned(error).to_string()),

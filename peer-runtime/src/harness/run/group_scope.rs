@@ -5,13 +5,18 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use super::cancel::Cancel;
+use super::caveats;
 use super::worker::{Job, Purpose, Worker};
 use crate::api::options::Crashes;
+use crate::api::verdict::Verdict;
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::{AttemptOutcome, Blocked, Peers, Problem};
-use crate::scope::{self, Scope, Show};
-use crate::util::timeouts;
+use crate::scope::{Scope, Show};
+use crate::util::{io_thread, timeouts};
+
+/// Why the scope of a group ends.
+const FINISHED: &str = "its group has finished";
 
 /// Owns the peers that an init started, so they run until the group ends.
 pub(super) struct GroupScope {
@@ -68,16 +73,16 @@ impl GroupScope {
     pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
         let report = self.worker.take_crash()?;
         // Each crash is reported only once.
-        self.scope().incidents().unknown_exits().iter().for_each(|exit| exit.learn());
+        self.scope().incidents().forget(|_| true);
         Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
 
     /// Returns a failure if linked peers crashed and no test noticed.
     pub(super) fn unnoticed_crash(&mut self) -> Option<Box<AttemptOutcome>> {
-        // A peer may have exited a moment ago.
-        scope::settle(self.scope());
-        let exits = Some(self.scope().incidents().unnoticed_crashes(Crashes::Fail, Crashes::Fail))
-            .filter(|exits| !exits.is_empty())?;
+        // A peer may be crashing at this moment.
+        io_thread::handle().block_on(self.scope().finish_crashes());
+        let exits =
+            Some(self.scope().incidents().take(Verdict::Fails, Crashes::Fail)).filter(|exits| !exits.is_empty())?;
         let peers = Peers::of(self.scope());
         Some(Box::new(AttemptOutcome { peers, ..*self.failed(Problem::UnnoticedCrash(exits), Duration::ZERO) }))
     }
@@ -102,15 +107,26 @@ impl GroupScope {
         outcome
     }
 
+    /// Stops the peers of the group. Returns a failure if one of them crashed meanwhile.
+    pub(super) fn stop_peers(&mut self) -> Option<Box<AttemptOutcome>> {
+        self.worker.end_scope(FINISHED);
+        self.unnoticed_crash()
+    }
+
     /// Ends everything that the group owns. Keeps its directory unless everything in it `passed`. If a thread is still
     /// blocked, the report of the hook that `failed` says so, or else a note. Notes in `sink` name `owner`.
     pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
         let scope = self.scope().clone();
         // The tests report a lost switch.
-        for note in scope.network().report(false).map(|report| report.notes).unwrap_or_default() {
-            sink.note(owner, Note::Problem(note));
+        for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {
+            scope.caveats().raise(doubt);
         }
-        self.worker.end_scope("its group has finished");
+        self.worker.end_scope(FINISHED);
+        caveats::print(
+            sink,
+            owner,
+            &[caveats::of_crashes(&scope, Crashes::Fail), scope.caveats().take_lines()].concat(),
+        );
         let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
         for leak in scope.leaks() {
             sink.note(owner, Note::Leaked(leak));

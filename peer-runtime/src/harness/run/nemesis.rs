@@ -6,6 +6,6 @@ mod none;
 mod trials;
 
 #[cfg(not(feature = "faults"))]
-pub(super) use none::attempt;
+pub(super) use none::{attempt, prepare};
 #[cfg(feature = "faults")]
-pub(super) use trials::attempt;
+pub(super) use trials::{attempt, prepare};

@@ -27,6 +27,7 @@ const TIMETRAP: Duration = Duration::from_secs(60);
 
 /// Runs a plan and sends its events to `sink`, the summary last.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
+    super::nemesis::prepare();
     let started = Instant::now();
     let tests = plan.tests();
     let is_shuffled =
@@ -206,7 +207,9 @@ impl Scheduler<'_> {
         let dropped = scope.drop_fixtures(fixtures, context.surroundings.limit);
         drop(registered);
         failures.extend(dropped.err().map(|failed| (owner.to_owned(), failed)));
-        failures.extend(scope.unnoticed_crash().map(|crash| (owner.to_owned(), crash)));
+        let crash = scope.unnoticed_crash();
+        let crash_in_stop = scope.stop_peers();
+        failures.extend(crash.or(crash_in_stop).map(|crash| (owner.to_owned(), crash)));
         // This goes first, because a blocked thread is reported with the last failure.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
         tally.failed +=

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::cancel::{Cancel, Subscription};
+use crate::api::observation::Poller;
 use crate::diag::panic::{self, Skip};
 use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value};
 use crate::harness::outcome::{PanicProblem, Peers, Problem};
@@ -71,6 +72,7 @@ struct Task {
     /// Asks where the job waits.
     look: Arc<Notify>,
     is_last: bool,
+    poller: Poller,
     should_panic: bool,
 }
 
@@ -198,8 +200,11 @@ impl Worker {
         self.stop = Arc::new(Notify::new());
         self.number += 1;
         let _watch = Peers::watch(&self.scope);
+        // The errors that a cleanup receives do not reach the test.
+        let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
-        let task = Task { number: self.number, job, stop, look, is_last, should_panic: self.should_panic };
+        let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
+        let task = Task { number: self.number, job, stop, look, is_last, poller, should_panic: self.should_panic };
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
             Some(Ok(())) => self.wait(limit, purpose),
             unsent => {
@@ -371,13 +376,13 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
     match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
-            while let Ok(Task { number, job, stop, look, is_last, should_panic }) = queue.recv() {
+            while let Ok(Task { number, job, stop, look, is_last, poller, should_panic }) = queue.recv() {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
                     runtime.block_on(async {
                         let say = |place| drop(events.send(WorkerEvent::Place(place))); // The worker may have gone.
                         tokio::select! {
-                            result = awaits::observed(job(), &look, say) => result,
+                            result = poller.runs(awaits::observed(job(), &look, say)) => result,
                             () = stop.notified() => {
                                 stopped = true;
                                 Ok(None)

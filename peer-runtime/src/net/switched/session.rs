@@ -134,7 +134,7 @@ impl Session {
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
         let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
         let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
-        let mut report = NetworkReport { notes: traffic::notes(&traffic, &idle), ..NetworkReport::default() };
+        let mut report = NetworkReport { doubts: traffic::doubts(&traffic, &idle), ..NetworkReport::default() };
         if has_failed {
             report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.is_owner));
             report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX).into_bytes()));

@@ -1,29 +1,24 @@
 //! The texts about the traffic of a network.
 
+use std::collections::HashSet;
 use std::fmt::Display;
 
 use super::protocol::{Counts, Setup, Traffic};
 use crate::api::options::Endpoint;
+use crate::diag::caveat::Doubt;
 
 /// The file of the bundle with all pairs.
 pub(super) const FILE: &str = "network.txt";
 /// How many pairs a report lists: all of five nodes and their test.
 const PAIRS: usize = 30;
-/// How many idle faults a report names.
-const IDLE: usize = 3;
 
 /// `idle` are the faults that met no frame.
-pub(super) fn notes(traffic: &Traffic, idle: &[&str]) -> Vec<String> {
-    let mut notes: Vec<_> = idle.iter().take(IDLE).map(|fault| format!("the fault `{fault}` met no traffic")).collect();
-    if idle.len() > IDLE {
-        notes.push(format!("{} faults in all met no traffic", idle.len()));
-    }
-    let lost: u64 = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
-    if lost > 0 {
-        let limit = if traffic.unread.is_empty() { "" } else { "; the sysctl `net.core.rmem_max` limits its buffers" };
-        notes.push(format!("frames that the network lost through overload, not through a fault: {lost}{limit}"));
-    }
-    notes
+pub(super) fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
+    let mut seen = HashSet::new();
+    let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
+    let frames = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
+    let overload = Doubt::Overload { frames, are_buffers_full: !traffic.unread.is_empty() };
+    idle.chain((frames > 0).then_some(overload)).collect()
 }
 
 pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool) -> String {

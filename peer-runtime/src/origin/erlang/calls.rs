@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use crate::diag::error::{Class, Exception};
 use crate::distribution::encoded;
+use crate::origin::connection;
+use crate::origin::incarnation::Incarnation;
 use crate::origin::pending_calls::{CallAnswer, QUESTION};
-use crate::origin::shared::PeerShared;
 use crate::protocol::wire::message::{self, Function, Refusal, ToPeer};
 use crate::term::{self, Atom, Term};
 use crate::util::io_thread;
@@ -16,59 +17,59 @@ use crate::util::timeouts::Deadline;
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
 /// Starts the applications of a node that has booted. Then the node counts as started. Returns false if one fails.
-pub(super) async fn start_applications(shared: &PeerShared, node: String) -> bool {
+pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
     // Set once: a node starts once.
-    let _ = shared.erlang.node.set(node);
-    match applications(shared).await {
+    let _ = peer.erlang.node.set(node);
+    match applications(peer).await {
         Some(Ok(())) => {}
         Some(Err(problem)) => {
-            shared.note(&problem);
+            peer.console.note(&problem);
             // Set once: nothing is started after it.
-            let _ = shared.erlang.problem.set(problem);
+            let _ = peer.erlang.problem.set(problem);
             return false;
         }
         None => {
             // Its exit status and its crash dump say why.
-            shared.wait_gone().await;
+            peer.life.wait_gone().await;
             return false;
         }
     }
-    let node = shared.erlang.node.get().cloned().unwrap_or_default();
-    if let Some(member) = shared.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
+    let node = peer.erlang.node.get().cloned().unwrap_or_default();
+    if let Some(member) = peer.identity.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
         // So that a monitor reports its end. Fails if it has ended already.
         member.connect(&node).await;
     }
     // All nodes that are in no cluster have the same name: reports show that of the peer.
-    let name = if node.starts_with("nonode@") { shared.node() } else { node };
-    shared.started(&name);
+    let name = if node.starts_with("nonode@") { peer.identity.node() } else { node };
+    *peer.identity.node.lock() = name;
     true
 }
 
 /// Checks the applications of the boot, and starts those of the options. Returns `None` if the node is ending.
-async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
+async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     #[derive(serde::Deserialize)]
     struct Applications {
         running: Vec<(Atom, Term)>,
     }
-    let erlang = shared.options.erlang.as_ref()?;
+    let erlang = peer.identity.options.erlang.as_ref()?;
     // `wait_boot` limits the whole start.
     let deadline = Deadline::at(None);
     // OTP reports the start even if a permanent application has failed. Then its controller no longer answers.
-    let info = match call_encoded(shared, "application", "info", &encoded::list(&[]), deadline).await {
+    let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await {
         CallAnswer::Reply(info) => term::decode(&info).ok(),
         // The controller has answered, beyond a small `frame_limit`.
         CallAnswer::Refused(..) => None,
         _ => return None,
     };
     if let Some(Applications { running }) = info
-        && let Some(app) = shared.erlang.booted.iter().find(|app| !running.iter().any(|(name, _)| name == *app))
+        && let Some(app) = peer.erlang.booted.iter().find(|app| !running.iter().any(|(name, _)| name == *app))
     {
         return Some(Err(format!("the application `{app}` of the release did not start")));
     }
     for app in &erlang.apps {
         // Permanent: if one ends, so does the node, as in a release.
         let args = (Atom::new(app.clone()), Atom::constant("permanent"));
-        let problem = match call(shared, "application", "ensure_all_started", &args, deadline).await? {
+        let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await? {
             Ok(result) => match result.get::<Result<Term, Term>>() {
                 Ok(Ok(_)) => continue,
                 Ok(Err(reason)) => reason.to_string(),
@@ -89,7 +90,7 @@ async fn applications(shared: &PeerShared) -> Option<Result<(), String>> {
 
 /// Calls a function for the origin itself. Returns `None` without an answer.
 pub(super) async fn call<A: serde::Serialize>(
-    shared: &PeerShared,
+    peer: &Incarnation,
     module: &str,
     name: &str,
     args: &A,
@@ -97,7 +98,7 @@ pub(super) async fn call<A: serde::Serialize>(
 ) -> Option<Result<Term, Box<Exception>>> {
     let mut payload = Vec::new();
     term::append_arguments(args, &mut payload).ok()?;
-    match call_encoded(shared, module, name, &payload, deadline).await {
+    match call_encoded(peer, module, name, &payload, deadline).await {
         CallAnswer::Reply(result) => {
             Some(Term::decode(&result).map_err(|problem| Box::new(invalid(&problem.to_string()))))
         }
@@ -107,20 +108,20 @@ pub(super) async fn call<A: serde::Serialize>(
 }
 
 pub(super) async fn call_encoded(
-    shared: &PeerShared,
+    peer: &Incarnation,
     module: &str,
     name: &str,
     arguments: &[u8],
     deadline: Deadline,
 ) -> CallAnswer {
-    let seq = shared.calls.number();
+    let seq = peer.link.calls.number();
     let head = ToPeer::Call { seq, function: Function::Named { module, name, signature: "" } };
     let mut frame = Vec::new();
-    if let Err(error) = message::append(&mut frame, shared.frame_limit, &head, arguments) {
+    if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
         return CallAnswer::Refused(Refusal::TooLarge, error.to_string());
     }
-    let answer = shared.calls.add(seq, &QUESTION.into(), deadline);
-    shared.outbox.send(&frame);
+    let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
+    peer.link.outbox.send(&frame);
     // The table answers every call that it removes.
     answer.await.unwrap_or(CallAnswer::TimedOut)
 }
@@ -131,7 +132,7 @@ fn invalid(problem: &str) -> Exception {
 }
 
 /// Answers a call whose function raised an exception, with the text that the node itself shows for it.
-pub(super) fn raised(shared: &Arc<PeerShared>, seq: u64, class: &str, payload: &[u8]) {
+pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[u8]) {
     // The process of the call was killed. This reason has no stack.
     let was_killed = class == "crash";
     let class = Class::of(class);
@@ -148,24 +149,24 @@ pub(super) fn raised(shared: &Arc<PeerShared>, seq: u64, class: &str, payload: &
         Err(problem) => (Term::Binary(problem.to_string().into_bytes()), Term::List(Vec::new())),
     };
     let mut exception = Box::new(Exception { class, reason, stack, text: None });
-    if shared.calls.is_question(seq) {
+    if peer.link.calls.is_question(seq) {
         // Otherwise, a text that cannot be made would ask for its own text.
-        return shared.answered(seq, CallAnswer::Raised(exception));
+        return connection::answered(peer, seq, CallAnswer::Raised(exception));
     }
-    let shared = Arc::clone(shared);
+    let peer = Arc::clone(peer);
     io_thread::spawn(async move {
-        exception.text = text(&shared, &exception).await;
-        shared.answered(seq, CallAnswer::Raised(exception));
+        exception.text = text(&peer, &exception).await;
+        connection::answered(&peer, seq, CallAnswer::Raised(exception));
     });
 }
 
 /// The module of OTP that runs the calls.
 const PEER: Term = Term::Atom(Atom::constant("peer"));
 
-async fn text(shared: &PeerShared, exception: &Exception) -> Option<String> {
+async fn text(peer: &Incarnation, exception: &Exception) -> Option<String> {
     let args = (Atom::new(exception.class.to_string()), &exception.reason, &exception.stack);
-    let has_elixir = shared.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir);
+    let has_elixir = peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir);
     let (module, name) = if has_elixir { ("Exception", "format") } else { ("erl_error", "format_exception") };
-    let text = call(shared, module, name, &args, Deadline::after(EXCEPTION_TEXT)).await?.ok()?;
+    let text = call(peer, module, name, &args, Deadline::after(EXCEPTION_TEXT)).await?.ok()?;
     Some(text.characters()?.trim().to_owned())
 }

@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 use super::{calls, distribution, io_server};
 use crate::api::options::Connection;
 use crate::diag::reason::Reason;
-use crate::origin::connection::{ConnectionContext, ConnectionEvent, FrameReader};
+use crate::origin::connection::{self, ConnectionContext, ConnectionEvent, FrameReader};
 use crate::protocol::erlang::packets::Packets;
 use crate::protocol::erlang::wire::{Decoder, Encoder, Framing, read_to_origin, too_large, write_to_peer};
 use crate::protocol::link::handshake::Hello;
@@ -30,23 +30,24 @@ pub(in crate::origin) fn attach(
 ) -> io::Result<()> {
     let context = ConnectionContext { intercept: Some(intercept), ..context };
     context.relay(console, tasks)?;
-    let shared = &context.shared;
-    let is_standard_io = shared.options.connection == Connection::StandardIo;
+    let peer = &context.peer;
+    let is_standard_io = peer.identity.options.connection == Connection::StandardIo;
     let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
-    shared.outbox.translate(Encoder { framing, translate: write_to_peer });
+    peer.link.outbox.translate(Encoder { framing, translate: write_to_peer });
     // Such a node says no hello.
-    shared.greet(Hello { build: 0, os_pid: shared.os_pid(), host: name::short_host(), home: 0 });
-    let stream = Stream::translated(Decoder::new(framing, read_to_origin).substituting(too_large), shared.frame_limit);
-    if let Some((member, process)) = shared.erlang.take_control() {
+    connection::greet(peer, Hello { build: 0, os_pid: peer.identity.os_pid(), host: name::short_host(), home: 0 });
+    let stream =
+        Stream::translated(Decoder::new(framing, read_to_origin).substituting(too_large), peer.link.frame_limit);
+    if let Some((member, process)) = peer.erlang.take_control() {
         let (ours, carried) = Packets::pair()?;
         distribution::carry(member, process, carried, context.clone())?;
         rustix::io::ioctl_fionbio(&ours, true)?;
-        shared.outbox.open(ours.try_clone()?)?;
+        peer.link.outbox.open(ours.try_clone()?)?;
         tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(ours)?, stream, context }.run()));
     } else if let Some(listener) = listener {
         tasks.push(io_thread::spawn(connect(context, listener, stream)));
     } else if let Some(frames) = frames {
-        shared.outbox.open(stdin)?;
+        peer.link.outbox.open(stdin)?;
         tasks.push(io_thread::spawn(FrameReader { reader: Reader::new(frames)?, stream, context }.run()));
     }
     Ok(())
@@ -55,10 +56,10 @@ pub(in crate::origin) fn attach(
 async fn connect(context: ConnectionContext, listener: Listener, stream: Stream) {
     let mut ending = context.ending.clone();
     let caller = tokio::select! {
-        caller = listener.accept_process(context.shared.os_pid()) => caller,
+        caller = listener.accept_process(context.peer.identity.os_pid()) => caller,
         () = io_thread::is_set(&mut ending) => return,
     };
-    let opened = caller.and_then(|(reader, write)| context.shared.outbox.open(write).map(|()| reader));
+    let opened = caller.and_then(|(reader, write)| context.peer.link.outbox.open(write).map(|()| reader));
     match opened {
         Ok(reader) => FrameReader { reader, stream, context }.run().await,
         Err(error) => context.unreadable(&error),
@@ -69,15 +70,15 @@ async fn connect(context: ConnectionContext, listener: Listener, stream: Stream)
 fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]) -> bool {
     match *message {
         ToOrigin::Started { node } => drop(io_thread::spawn(finish_boot(context.clone(), node.to_owned()))),
-        ToOrigin::Raised { seq, class } => calls::raised(&context.shared, seq, class, payload),
-        ToOrigin::IoRequest => io_server::request(&context.shared, payload),
+        ToOrigin::Raised { seq, class } => calls::raised(&context.peer, seq, class, payload),
+        ToOrigin::IoRequest => io_server::request(&context.peer, payload),
         _ => return false,
     }
     true
 }
 
 async fn finish_boot(context: ConnectionContext, node: String) {
-    let has_started = calls::start_applications(&context.shared, node).await;
+    let has_started = calls::start_applications(&context.peer, node).await;
     let failed = ConnectionEvent::Ended(Some(Reason::ConnectionClosed));
     context.report(if has_started { ConnectionEvent::Started } else { failed });
 }

@@ -91,7 +91,7 @@ impl Control {
             && self.node == Some(node)
             && reason.starts_with(distribution::WAS_SILENT)
         {
-            context.shared.note(&format!("lost the control connection: {reason}"));
+            context.peer.console.note(&format!("lost the control connection: {reason}"));
             context.report(ConnectionEvent::Silent);
         }
     }

@@ -11,7 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::super::call::Call;
-use super::super::shared::PeerShared;
+use super::super::incarnation::Incarnation;
+use super::super::send;
 use crate::diag::error::{Error, ErrorKind};
 use crate::protocol::wire::message::Function;
 use crate::term::{Atom, Charlist, Term};
@@ -34,14 +35,14 @@ const EVAL: &str = "eval";
 /// ```
 #[must_use = "the text does not run until this is awaited"]
 pub struct Eval<R> {
-    peer: Arc<PeerShared>,
+    peer: Arc<Incarnation>,
     code: String,
     timeout: Duration,
     result: PhantomData<fn() -> R>,
 }
 
 impl<R> Eval<R> {
-    pub(in crate::origin) fn new(peer: Arc<PeerShared>, code: String) -> Self {
+    pub(in crate::origin) fn new(peer: Arc<Incarnation>, code: String) -> Self {
         Self { peer, code, timeout: CALL, result: PhantomData }
     }
 
@@ -52,7 +53,7 @@ impl<R> Eval<R> {
     }
 
     async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
-        let frame = self.peer.named(Function::Named { module, name, signature: "" }, &args);
+        let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
         let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| problem.to_string());
         match Call::new(Arc::clone(&self.peer), EVAL, frame, decode).timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
@@ -66,7 +67,7 @@ impl<R> Eval<R> {
 
     /// Runs a text of Elixir if the node has it, otherwise of Erlang.
     async fn run(&self) -> Result<Term, Error> {
-        if self.peer.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
+        if self.peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
             // `eval_string` returns the value and all variables. The outer call has only one variable.
             let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
             return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));

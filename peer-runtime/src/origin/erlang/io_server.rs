@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::super::incarnation::Incarnation;
 use super::super::output::Source;
 use super::super::pending_calls::CallAnswer;
-use super::super::shared::PeerShared;
 use super::calls::{call, call_encoded};
 use crate::api::options::Input;
 use crate::protocol::wire::message::{self, ToPeer};
@@ -25,32 +25,32 @@ fn error(reason: &'static str) -> Term {
 }
 
 /// Serves a request: two terms that identify it, and the request itself.
-pub(super) fn request(shared: &Arc<PeerShared>, payload: &[u8]) {
+pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
-        return shared.note("dropped an invalid I/O request of the node");
+        return peer.console.note("dropped an invalid I/O request of the node");
     };
     let id = [from, reference].concat();
     // Most requests print a text, and need no task.
-    if let Ok(_printing) = shared.erlang.io.printing.try_lock()
+    if let Ok(_printing) = peer.erlang.io.printing.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)
     {
-        shared.print(Source::Console, text.as_bytes());
-        return reply(shared, id, &atom("ok"));
+        peer.console.print(Source::Console, text.as_bytes());
+        return reply(peer, id, &atom("ok"));
     }
-    let (shared, request) = (Arc::clone(shared), reader.rest().to_vec());
+    let (peer, request) = (Arc::clone(peer), reader.rest().to_vec());
     io_thread::spawn(async move {
-        let answer = serve(&shared, &request).await;
-        reply(&shared, id, &answer);
+        let answer = serve(&peer, &request).await;
+        reply(&peer, id, &answer);
     });
 }
 
-fn reply(shared: &PeerShared, mut payload: Vec<u8>, answer: &Term) {
+fn reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
     answer.append(&mut payload);
     let mut frame = Vec::new();
-    if message::append(&mut frame, shared.frame_limit, &ToPeer::IoReply, &payload).is_ok() {
-        shared.outbox.send(&frame);
+    if message::append(&mut frame, peer.link.frame_limit, &ToPeer::IoReply, &payload).is_ok() {
+        peer.link.outbox.send(&frame);
     }
 }
 
@@ -66,12 +66,12 @@ fn parts(request: &Term) -> Option<(&str, &[Term])> {
     }
 }
 
-async fn print(shared: &PeerShared, printed: Printed<'_>) -> Term {
-    let _printing = shared.erlang.io.printing.lock().await;
+async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
+    let _printing = peer.erlang.io.printing.lock().await;
     let text = match printed {
         Printed::Text(chars) => term::characters(chars),
         Printed::Result { module, function, arguments } => {
-            match call_encoded(shared, &module, &function, arguments, Deadline::after(CALL)).await {
+            match call_encoded(peer, &module, &function, arguments, Deadline::after(CALL)).await {
                 CallAnswer::Reply(chars) => term::characters(&chars),
                 CallAnswer::Raised(_) => None,
                 // The node has ended: shows what is known.
@@ -80,16 +80,16 @@ async fn print(shared: &PeerShared, printed: Printed<'_>) -> Term {
         }
     };
     let Some(text) = text else { return error("badarg") };
-    shared.print(Source::Console, text.as_bytes());
+    peer.console.print(Source::Console, text.as_bytes());
     atom("ok")
 }
 
-async fn serve(shared: &Arc<PeerShared>, request: &[u8]) -> Term {
+async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     if let Some(printed) = Printed::of(request) {
-        return print(shared, printed).await;
+        return print(peer, printed).await;
     }
     let Ok(request) = Term::decode(request) else { return error("request") };
-    let io = &shared.erlang.io;
+    let io = &peer.erlang.io;
     if let Term::Tuple(items) = &request
         && let [Term::Atom(name), Term::List(requests)] = &items[..]
         && name == "requests"
@@ -98,7 +98,7 @@ async fn serve(shared: &Arc<PeerShared>, request: &[u8]) -> Term {
         for request in requests {
             let mut encoded = Vec::new();
             request.append(&mut encoded);
-            answer = Box::pin(serve(shared, &encoded)).await;
+            answer = Box::pin(serve(peer, &encoded)).await;
             if matches!(parts(&answer), Some(("error", _))) {
                 break;
             }
@@ -120,15 +120,15 @@ async fn serve(shared: &Arc<PeerShared>, request: &[u8]) -> Term {
             let option = |name, value| Term::Tuple(vec![atom(name), atom(value)]);
             Term::List(vec![option("binary", binary), option("encoding", "unicode"), option("echo", "false")])
         }
-        Some(("get_line" | "get_password", parameters)) => input(shared, parameters.get(1), line).await,
+        Some(("get_line" | "get_password", parameters)) => input(peer, parameters.get(1), line).await,
         Some(("get_chars", [_, prompt, Term::Integer(count)])) => {
             let count = usize::try_from(*count).unwrap_or_default();
             let take = move |text: &mut VecDeque<char>| (text.len() >= count).then(|| text.drain(..count).collect());
-            input(shared, Some(prompt), take).await
+            input(peer, Some(prompt), take).await
         }
         Some(("get_until", [_, prompt, Term::Atom(module), Term::Atom(name), Term::List(args)])) => {
-            prompted(shared, Some(prompt));
-            get_until(shared, module.as_str(), name.as_str(), args).await
+            prompted(peer, Some(prompt));
+            get_until(peer, module.as_str(), name.as_str(), args).await
         }
         Some(("get_geometry", _)) => error("enotsup"),
         _ => error("request"),
@@ -142,20 +142,20 @@ fn line(text: &mut VecDeque<char>) -> Option<String> {
 }
 
 /// Shows the text before an input. Returns false if the test feeds nothing.
-fn prompted(shared: &PeerShared, prompt: Option<&Term>) -> bool {
+fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
     if let Some(prompt) = prompt.and_then(Term::characters).filter(|prompt| !prompt.is_empty()) {
-        shared.print(Source::Console, prompt.as_bytes());
+        peer.console.print(Source::Console, prompt.as_bytes());
     }
-    shared.options.input == Input::Fed
+    peer.identity.options.input == Input::Fed
 }
 
 async fn input(
-    shared: &PeerShared,
+    peer: &Incarnation,
     prompt: Option<&Term>,
     take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
 ) -> Term {
-    let io = &shared.erlang.io;
-    if !prompted(shared, prompt) {
+    let io = &peer.erlang.io;
+    if !prompted(peer, prompt) {
         return atom("eof");
     }
     match io.read(take).await {
@@ -170,14 +170,14 @@ fn characters(text: &str) -> Term {
 }
 
 /// Reads until a function of the node says that it has enough.
-async fn get_until(shared: &PeerShared, module: &str, name: &str, extra: &[Term]) -> Term {
-    let io = &shared.erlang.io;
+async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term]) -> Term {
+    let io = &peer.erlang.io;
     let mut state = Term::List(Vec::new());
     loop {
-        let read = if shared.options.input == Input::Fed { io.read(line).await } else { None };
+        let read = if peer.identity.options.input == Input::Fed { io.read(line).await } else { None };
         let chars = read.as_deref().map_or_else(|| atom("eof"), characters);
         let args = [&[state, chars], extra].concat();
-        let Some(Ok(Term::Tuple(mut answer))) = call(shared, module, name, &args, Deadline::after(CALL)).await else {
+        let Some(Ok(Term::Tuple(mut answer))) = call(peer, module, name, &args, Deadline::after(CALL)).await else {
             return error("badarg");
         };
         match (&answer[..], answer.len()) {

@@ -9,7 +9,7 @@ use crate::diag::error::Error;
 use crate::origin::connection::ConnectionContext;
 use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
-use crate::origin::shared::PeerShared;
+use crate::origin::incarnation::Incarnation;
 use crate::process::client::SpawnRequest;
 use crate::protocol::link::tcp::Listener;
 use crate::util::timeouts::Deadline;
@@ -33,6 +33,6 @@ pub(super) fn attach_tunnel(_: ConnectionContext, _: &mut Vec<JoinHandle<()>>) -
     Err(io::ErrorKind::Unsupported.into())
 }
 
-pub(super) fn places(_: &PeerShared, _: Deadline) -> Vec<(String, String)> {
+pub(super) fn places(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
     Vec::new()
 }

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::calls::call;
-use crate::origin::shared::PeerShared;
+use crate::origin::incarnation::Incarnation;
 use crate::term::{Atom, Charlist, Pid, Term};
 use crate::util::threads;
 use crate::util::timeouts::{ANSWER, Deadline};
@@ -99,21 +99,21 @@ impl Info {
 }
 
 /// The name of each call in flight, and where it waits. Empty if the node does not answer.
-pub(in crate::origin) fn places(shared: &PeerShared, deadline: Deadline) -> Vec<(String, String)> {
-    if shared.faults.is_paused() || shared.process.is_stopped() {
+pub(in crate::origin) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
+    if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
     }
-    threads::block_on(Inspector { shared, deadline }.places()).unwrap_or_default()
+    threads::block_on(Inspector { peer, deadline }.places()).unwrap_or_default()
 }
 
 struct Inspector<'a> {
-    shared: &'a PeerShared,
+    peer: &'a Incarnation,
     deadline: Deadline,
 }
 
 impl Inspector<'_> {
     async fn ask<T: DeserializeOwned>(&self, module: &str, function: &str, args: impl Serialize) -> Option<T> {
-        call(self.shared, module, function, &args, self.deadline).await?.ok()?.get().ok()
+        call(self.peer, module, function, &args, self.deadline).await?.ok()?.get().ok()
     }
 
     /// Calls a function of the module `erlang` on any node of the peer's cluster.
@@ -126,7 +126,7 @@ impl Inspector<'_> {
         let (_, code): (Atom, Term) = self.ask("erl_parse", "parse_exprs", (tokens,)).await?;
         let (_, pids, _): (Atom, Vec<Pid>, Term) =
             self.ask("erl_eval", "exprs", (code, Term::List(Vec::new()))).await?;
-        let mut calls = self.shared.calls.in_flight();
+        let mut calls = self.peer.link.calls.in_flight();
         // Only their order says which process runs which call.
         if calls.len() != pids.len() {
             return None;

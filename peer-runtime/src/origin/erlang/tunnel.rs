@@ -19,19 +19,19 @@ use crate::util::timeouts::{Deadline, LAST_WORDS};
 
 /// Carries the frames of a node, whose first message is its pid. The task ends when all frames are handled.
 pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
-    let (member, mut process) = context.shared.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
+    let (member, mut process) = context.peer.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     for fd in [&input, &output] {
         rustix::io::ioctl_fionbio(fd, true)?;
     }
-    context.shared.outbox.open(output)?;
+    context.peer.link.outbox.open(output)?;
     // The last frames may be on their way when the node has ended, so the reader ends with the tunnel.
     let (open, closed) = watch::channel(false);
     let mut ending = std::mem::replace(&mut context.ending, closed);
-    let stream = Stream::text(context.shared.frame_limit);
-    let shared = Arc::clone(&context.shared);
+    let stream = Stream::text(context.peer.link.frame_limit);
+    let peer = Arc::clone(&context.peer);
     let broke =
-        move |error: io::Error| shared.note(&format!("the control connection over distribution broke: {error}"));
+        move |error: io::Error| peer.console.note(&format!("the control connection over distribution broke: {error}"));
     let frames = FrameReader { reader: Reader::new(input)?, stream, context };
     let carry = async move {
         let _open = open;

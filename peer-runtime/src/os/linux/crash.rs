@@ -225,6 +225,12 @@ pub(crate) fn expect_exit() {
     WATCHED.store(0, Ordering::Relaxed);
 }
 
+/// Whether a thread has announced a crash, and waits for the origin's answer. Otherwise no crash is announced from now on.
+pub(crate) fn has_unseen_crash() -> bool {
+    let before = WATCHED.compare_exchange(std::process::id().cast_signed(), 0, Ordering::Relaxed, Ordering::Relaxed);
+    before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
+}
+
 /// Whether the place of the `exit` call explains this status.
 pub(crate) fn has_exit_site(status: c_int) -> bool {
     status != 0 && status != PANICKED

@@ -34,6 +34,17 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
         .is_ok_and(|status| String::from_utf8_lossy(&status).contains("CoreDumping:\t1"))
 }
 
+/// Whether a crash signal is on its way to a process, or the tracer has not yet seen the signal of its first thread.
+pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
+    let status = fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let field = |name: &str| Some(status.split_once(name)?.1.lines().next()?.trim());
+    let set = |name| field(name).and_then(|bits| u64::from_str_radix(bits, 16).ok()).unwrap_or_default();
+    let pending = (set("\nSigPnd:") | set("\nShdPnd:")) & !set("\nSigBlk:");
+    super::crash::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
+        || is_traced && field("\nState:").is_some_and(|state| state.starts_with('t'))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

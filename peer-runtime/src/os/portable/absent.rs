@@ -49,6 +49,14 @@ pub(crate) fn core_pattern() -> Option<String> {
     None
 }
 
+pub(crate) fn awaits_crash_signal(_: u32, _: bool) -> bool {
+    false
+}
+
+pub(crate) fn has_unseen_crash() -> bool {
+    false
+}
+
 pub(crate) fn is_dumping_core(_: u32) -> bool {
     false
 }

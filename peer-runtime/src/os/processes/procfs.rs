@@ -6,8 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use rustix::io::Errno;
 
-/// The kernel's flag of a thread that is ending (`PF_EXITING`): set before its files are closed.
-const EXITING: u32 = 4;
+/// The kernel's flags of a thread that is ending: `PF_EXITING`, which is set before its files are closed, and
+/// `PF_SIGNALED`, which a fatal signal sets even earlier.
+const EXITING: u32 = 0x4 | 0x400;
 
 /// A process, as `/proc` showed it a moment ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +19,6 @@ pub(crate) struct Seen {
     pub(crate) session: u32,
     /// The state of its first thread.
     state: u8,
-    flags: u32,
     /// Threads that have not ended; the first one always counts.
     threads: u32,
     /// When it started: together with its pid it identifies the process.
@@ -36,11 +36,10 @@ impl Seen {
         let parent = fields.next()?.parse().ok()?;
         let group = fields.next()?.parse().ok()?;
         let session = fields.next()?.parse().ok()?;
-        // The 9th, the 20th and the 22nd field of all.
-        let flags = fields.nth(2)?.parse().ok()?;
-        let threads = fields.nth(10)?.parse().ok()?;
+        // The 20th and the 22nd field of all.
+        let threads = fields.nth(13)?.parse().ok()?;
         let started = fields.nth(1)?.parse().ok()?;
-        Some(Self { pid, parent, group, session, state, flags, threads, started })
+        Some(Self { pid, parent, group, session, state, threads, started })
     }
 
     /// Whether it has ended, and its parent has not reaped it.
@@ -61,8 +60,7 @@ impl Seen {
         if self.threads <= 1 {
             return still(self.state);
         }
-        let threads = fs::read_dir(format!("/proc/{}/task", self.pid)).into_iter().flatten().flatten();
-        threads.filter_map(|thread| fs::read(thread.path().join("stat")).ok()).all(|stat| {
+        thread_stats(self.pid).all(|stat| {
             let state = after_name(&stat).and_then(|mut fields| fields.next()?.as_bytes().first().copied());
             state.is_none_or(still)
         })
@@ -73,10 +71,25 @@ impl Seen {
 /// other process can notice the end earlier.
 pub(crate) fn is_exiting(pid: u32) -> bool {
     match fs::read(format!("/proc/{pid}/stat")) {
-        Ok(stat) => Seen::parse(pid, &stat).is_some_and(|process| process.flags & EXITING != 0),
+        // The first thread of a process may end long before the others.
+        Ok(stat) => is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat)),
         // The process was reaped before or during the read. Any other error says nothing about it.
         Err(error) => matches!(error.raw_os_error().map(Errno::from_raw_os_error), Some(Errno::NOENT | Errno::SRCH)),
     }
+}
+
+fn thread_stats(pid: u32) -> impl Iterator<Item = Vec<u8>> {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    threads.filter_map(|thread| fs::read(thread.path().join("stat")).ok())
+}
+
+/// The kernel ends a process by making SIGKILL pending in each of its threads.
+fn is_thread_exiting(stat: &[u8]) -> bool {
+    let Some(mut fields) = after_name(stat) else { return false };
+    // The 9th and the 31st field of all.
+    let [flags, pending] =
+        [6, 21].map(|skipped| fields.nth(skipped).and_then(|it| it.parse::<u32>().ok()).unwrap_or(0));
+    flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
 }
 
 /// The fields of a `stat` file after the name.

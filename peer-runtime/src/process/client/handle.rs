@@ -1,11 +1,13 @@
 //! The handle to a process that the keeper spawned.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
@@ -19,9 +21,13 @@ use crate::os;
 use crate::os::crash_notice::CrashReport;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
-use crate::protocol::wire::keeper::{Exit, LeakedProcess, ProcessEvent, ProcessRequest};
+use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, ProcessEvent, ProcessRequest};
+use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
+
+/// How long a relay may take to report the condition of a process. Then the process counts as healthy.
+const EXAMINED: Duration = Duration::from_secs(2);
 
 /// What supervises processes: the keeper on this machine, or that of another host.
 pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
@@ -62,6 +68,8 @@ pub(crate) struct Process {
     /// The number of the latest pause or resume. One runs at a time, and ignores a late answer to an earlier one.
     turn: tokio::sync::Mutex<u32>,
     pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
+    /// On another host: who waits for its condition, oldest first.
+    examining: Mutex<VecDeque<oneshot::Sender<Condition>>>,
 }
 
 impl Process {
@@ -83,6 +91,7 @@ impl Process {
             gone,
             turn,
             pausing,
+            examining: Mutex::default(),
         }
     }
 
@@ -100,9 +109,35 @@ impl Process {
         self.exit.borrow().is_some()
     }
 
-    /// Whether the process itself is ending or has ended. Asks the kernel, which knows before the keeper does.
-    pub(crate) fn is_exiting(&self) -> bool {
-        self.has_ended() || (self.is_here() && processes::is_exiting(self.pid))
+    /// Whether the process itself is ending or has ended. On this machine it asks the kernel, which knows before the
+    /// keeper does.
+    pub(crate) fn condition(&self) -> Condition {
+        if self.has_ended() || !self.is_here() {
+            return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
+        }
+        // In the order of a crash, so that one that advances meanwhile is not missed.
+        let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
+        if self.is_crashing() {
+            // The handler may have returned since the first look.
+            let otherwise = || if self.is_crashing() { Condition::Ending } else { Condition::Suspect };
+            return self.handled_signal().map_or_else(otherwise, Condition::InCrashHandler);
+        }
+        match processes::is_exiting(self.pid) {
+            true => Condition::Ending,
+            false if is_suspect => Condition::Suspect,
+            false => Condition::Healthy,
+        }
+    }
+
+    /// Like [`condition`](Self::condition), but on another host it asks the relay.
+    pub(crate) async fn ask_condition(&self) -> Condition {
+        if self.is_here() || self.has_ended() {
+            return self.condition();
+        }
+        let (sender, answer) = oneshot::channel();
+        self.examining.lock().push_back(sender);
+        self.keeper.request(self.tag, ProcessRequest::Examine);
+        io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Healthy)
     }
 
     /// Whether the kernel has killed processes for lack of memory since this one was spawned. Ask after its SIGKILL.
@@ -237,6 +272,8 @@ impl Process {
                 self.keeper_error.get_or_init(|| why);
                 self.lost(Reason::KeeperLost);
             }
+            // The caller may have given up.
+            ProcessEvent::Examined(condition) => drop(self.examining.lock().pop_front().map(|it| it.send(condition))),
             ProcessEvent::Paused { turn, errno } => {
                 if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
                     // The caller may have given up.

@@ -43,6 +43,20 @@ pub(crate) enum ProcessRequest {
     Resume { turn: u32 },
     /// Continues a process that is held since its spawn.
     Release,
+    /// Only for a relay, which answers with `Examined`.
+    Examine,
+}
+
+/// Whether a process that has no exit status yet is ending.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Condition {
+    Healthy,
+    /// There is a sign of a crash, but no proof.
+    Suspect,
+    /// A thread runs the handler of this crash signal.
+    InCrashHandler(i32),
+    /// Nothing can keep it from ending.
+    Ending,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -94,6 +108,8 @@ pub(crate) enum ProcessEvent {
     Paused { turn: u32, errno: Option<i32> },
     /// Its keeper has failed with this error, and kills it. Takes the place of `Exited`.
     KeeperFailed(String),
+    /// The answer to `Examine`.
+    Examined(Condition),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

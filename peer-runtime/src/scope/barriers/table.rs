@@ -36,6 +36,8 @@ pub(super) struct Waiting {
     /// The scope of the thread that arrived; `None` for a node.
     pub(super) by: Option<u64>,
     pub(super) since: Instant,
+    /// Whether the error of this wait reaches the test.
+    pub(super) is_for_test: bool,
     pub(super) answer: AnswerFn,
     pub(super) timer: Option<Timer>,
 }

@@ -13,13 +13,12 @@ use crate::util::timeouts;
 pub(crate) fn note(name: &str, note: &Note) -> String {
     let text = match note {
         Note::Leaked(leak) => leak.to_string(),
-        Note::Crashed(exit) => exit.to_string(),
         Note::DirectoryKept(path) => format!("kept directory: {}", path.display()),
         Note::Blocked(by) => blocked(by),
         Note::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }
-        Note::Progress(text) | Note::Problem(text) => text.clone(),
+        Note::Caveat(text) | Note::Progress(text) | Note::Problem(text) => text.clone(),
     };
     let text = text.replace('\n', " ");
     if name.is_empty() { text } else { format!("`{name}`: {text}") }

@@ -5,6 +5,8 @@ use crate::harness::event::EventSink;
 use crate::harness::outcome::AttemptOutcome;
 use crate::scope::Scope;
 
+pub(crate) fn prepare() {}
+
 pub(crate) fn attempt(
     _: &Test,
     _: &EventSink,

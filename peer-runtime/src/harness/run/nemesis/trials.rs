@@ -18,6 +18,11 @@ use crate::util::{cargo, sanitize};
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
+/// Call it before the first test or hook runs.
+pub(crate) fn prepare() {
+    crate::nemesis::watch_histories();
+}
+
 /// `run` runs the test once, and calls its argument with the new scope.
 pub(crate) fn attempt(
     test: &Test,

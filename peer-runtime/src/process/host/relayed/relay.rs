@@ -176,6 +176,7 @@ impl Relay {
                 match request {
                     // The relay holds and releases its processes itself.
                     ProcessRequest::Release => {}
+                    ProcessRequest::Examine => self.report(id, ProcessEvent::Examined(process.condition())),
                     ProcessRequest::Kill => process.kill(),
                     ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
                     ProcessRequest::Pause { turn } => self.change(id, turn, async move { process.pause().await }),

@@ -1,0 +1,155 @@
+//! Reasons why a pass proves less than it seems to. A passing test prints a line for each.
+//!
+//! Code that begins something which may test nothing raises a [`Caveat`] at once, and withdraws it when the test has
+//! happened. So an early return or a dropped future cannot lose the line.
+
+#![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "most caveats are about faults"))]
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::display;
+
+/// How many different caveats a test prints.
+const SHOWN: usize = 12;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// A history has operations that no check has seen.
+    UncheckedHistory { was_checked_before: bool },
+    /// The nemesis ended before it injected this fault.
+    FaultNotRun(String),
+    /// This node ended with status 0 while the nemesis ran.
+    NodeLeft(String),
+    /// This network fault met no frame.
+    NoTraffic(String),
+    /// The network lost this many frames without a fault.
+    Overload { frames: u64, are_buffers_full: bool },
+    /// This fault of a disk met no sync.
+    NoSync(String),
+    /// This fault of a disk refused no write.
+    NoWrite(String),
+    /// A power loss found no file in the directory of this node.
+    NoFile(String),
+    /// No node had synced a file in its directory before any power loss of the nemesis.
+    NothingSynced,
+    /// A power loss did not reach a file that the node syncs outside its directory.
+    FileOutside { node: String, path: PathBuf },
+    /// A power loss left a file alone, since the node writes it synchronously.
+    ExemptFile { node: String, path: PathBuf },
+    /// A stop needed SIGKILL: after this time, or else because a signal had suspended the process.
+    Killed { node: String, after: Option<Duration> },
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UncheckedHistory { was_checked_before: false } => {
+                f.write_str("a history was never checked; call `history.check().await?`")
+            }
+            Self::UncheckedHistory { was_checked_before: true } => {
+                f.write_str("a history has operations that were never checked; call `history.check().await?` last")
+            }
+            Self::FaultNotRun(fault) => write!(f, "the fault `{fault}` of the nemesis never ran"),
+            Self::NodeLeft(node) => write!(f, "`{node}` exited with status 0 while the nemesis ran"),
+            Self::NoTraffic(fault) => write!(f, "the fault `{fault}` met no traffic"),
+            Self::Overload { frames, are_buffers_full } => {
+                let limit = if *are_buffers_full { "; the sysctl `net.core.rmem_max` limits its buffers" } else { "" };
+                write!(f, "frames that the network lost through overload, not through a fault: {frames}{limit}")
+            }
+            Self::NoSync(fault) => write!(f, "the fault `{fault}` met no sync"),
+            Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
+            Self::NoFile(node) => write!(f, "the power loss of `{node}` met no file in its directory"),
+            Self::NothingSynced => f.write_str(
+                "the power losses met no data file: no node had synced a file in its directory; keep the data there",
+            ),
+            Self::FileOutside { node, path } => {
+                write!(f, "the power loss of `{node}` did not test {path:?}, which it syncs outside its directory")
+            }
+            Self::ExemptFile { node, path } => {
+                write!(f, "the power loss of `{node}` did not test {path:?}, which it opened for synchronous writes")
+            }
+            Self::Killed { node, after: Some(time) } => {
+                write!(f, "`{node}` did not stop within {}, and was killed with SIGKILL", display(*time))
+            }
+            Self::Killed { node, after: None } => {
+                write!(f, "`{node}` could not stop, because a signal had suspended it, and was killed with SIGKILL")
+            }
+        }
+    }
+}
+
+/// A doubt that stands until it is withdrawn. Clones refer to the same caveat.
+#[derive(Clone, Debug)]
+pub(crate) struct Caveat(Arc<(Doubt, AtomicBool)>);
+
+impl Caveat {
+    pub(crate) fn new(doubt: Doubt) -> Self {
+        Self(Arc::new((doubt, AtomicBool::new(true))))
+    }
+
+    pub(crate) fn withdraw(&self) {
+        self.0.1.store(false, Ordering::Release);
+    }
+
+    fn standing(&self) -> Option<&Doubt> {
+        self.0.1.load(Ordering::Acquire).then_some(&self.0.0)
+    }
+}
+
+/// The caveats of one test or group.
+#[derive(Debug, Default)]
+pub(crate) struct Caveats(Mutex<Vec<Caveat>>);
+
+impl Caveats {
+    pub(crate) fn add(&self, caveat: Caveat) {
+        let mut all = self.0.lock();
+        // Only when the list would grow, so that adding many caveats takes linear time.
+        if all.len() == all.capacity() {
+            all.retain(|caveat| caveat.standing().is_some());
+        }
+        all.push(caveat);
+    }
+
+    pub(crate) fn raise(&self, doubt: Doubt) -> Caveat {
+        let caveat = Caveat::new(doubt);
+        self.add(caveat.clone());
+        caveat
+    }
+
+    /// Takes the caveats that stand, and returns a line for each different one.
+    pub(crate) fn take_lines(&self) -> Vec<String> {
+        let all = std::mem::take(&mut *self.0.lock());
+        let mut seen = std::collections::HashSet::new();
+        let mut lines: Vec<_> = all.iter().filter_map(Caveat::standing).map(Doubt::to_string).collect();
+        lines.retain(|line| seen.insert(line.clone()));
+        if lines.len() > SHOWN {
+            let others = lines.split_off(SHOWN - 1).len();
+            lines.push(format!("{others} more lines like these are left out"));
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_doubt_that_stands_has_one_line() {
+        let (caveats, idle) = (Caveats::default(), |fault: &str| Doubt::NoTraffic(fault.to_owned()));
+        caveats.raise(idle("cut")).withdraw();
+        for fault in ["delay", "delay", "loss"] {
+            caveats.raise(idle(fault));
+        }
+        assert_eq!(caveats.take_lines(), ["the fault `delay` met no traffic", "the fault `loss` met no traffic"]);
+        for number in 0..100 {
+            caveats.raise(idle(&number.to_string()));
+        }
+        assert_eq!(caveats.take_lines()[SHOWN - 1..], ["89 more lines like these are left out"]);
+    }
+}

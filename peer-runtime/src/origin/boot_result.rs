@@ -1,0 +1,76 @@
+//! Reports the result of a boot to the code that waits for it.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::describe::command_line;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
+use super::readiness::Readiness;
+use crate::api::options::BootNotify;
+use crate::api::verdict::Ending;
+use crate::diag::error::{BootFailure, BootPhase, Error};
+use crate::diag::reason::Reason;
+use crate::process::launch;
+use crate::util::cargo;
+use crate::util::timeouts::BOOT;
+
+pub(super) enum BootWaiter {
+    Start { sender: oneshot::Sender<Result<(), Error>>, timeout: Duration },
+    Notify(BootNotify),
+}
+
+impl BootWaiter {
+    pub(super) fn timeout(&self) -> Duration {
+        match self {
+            Self::Start { timeout, .. } => *timeout,
+            Self::Notify(_) => BOOT,
+        }
+    }
+
+    pub(super) fn succeed(self, peer: &Incarnation) {
+        self.send(&peer.identity.name, Ok(peer.identity.node()));
+    }
+
+    /// `readiness` is the condition that did not hold yet.
+    pub(super) fn fail(self, peer: &Incarnation, readiness: Option<&Readiness>, reason: &Reason) {
+        let failure = BootFailure::Down {
+            phase: phase(peer, readiness),
+            reason: reason.clone(),
+            explanation: peer.explanation(reason),
+            by_kill: peer.life.ending.get().is_some_and(Ending::is_by_kill),
+            timeout: self.timeout(),
+            command_line: command_line(peer),
+            outdated: cargo::outdated(&peer.identity.command_line),
+        };
+        let error = Error::boot_failed(failure).on(peer.identity.node()).output(peer.console.last_lines());
+        self.send(&peer.identity.name, Err(error));
+    }
+
+    fn send(self, name: &str, outcome: Result<String, Error>) {
+        match self {
+            // Fails if the start was dropped, and the peer with it.
+            Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
+            Self::Notify(notify) => notify.send(name, outcome),
+        }
+    }
+}
+
+/// How far the boot had got.
+fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
+    if let Some(problem) = peer.erlang.boot_problem() {
+        return BootPhase::Erlang(problem);
+    }
+    let (kind, has_hello, output) = (peer.identity.kind, peer.link.hello.get().is_some(), peer.console.last_lines());
+    let has_exec = kind == PeerKind::Server;
+    match (readiness, kind) {
+        (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.phase(),
+        (_, PeerKind::Erlang) if peer.identity.options.connection.is_distribution() && output.is_empty() => {
+            BootPhase::Joining
+        }
+        _ if has_hello => BootPhase::Entered { has_exec },
+        (_, PeerKind::Server) if output.contains(launch::FLAG) => BootPhase::Refused,
+        _ => BootPhase::Hello { has_exec },
+    }
+}

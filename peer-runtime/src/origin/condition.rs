@@ -1,0 +1,54 @@
+//! Finds out whether the process of a peer has begun to end, before its exit status arrives.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::incarnation::Incarnation;
+use crate::protocol::wire::keeper::Condition;
+use crate::util::io_thread;
+use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
+
+/// Between two looks at a process that seems to be ending. No event reports that a signal handler has returned.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
+
+/// Completes when the process is healthy, or has seemed to be ending for [`LOOK_AT_CRASH`]. Usually its exit comes first.
+pub(super) async fn examine(peer: &Incarnation) -> Condition {
+    // The console or the connection may have reported a crash a moment ago.
+    io_thread::arrived().await;
+    let deadline = Deadline::after(LOOK_AT_CRASH);
+    loop {
+        let condition = record(peer, peer.process.ask_condition().await);
+        if condition == Condition::Healthy || deadline.left().is_zero() {
+            return condition;
+        }
+        Deadline::after(LOOK_AGAIN).passed().await;
+    }
+}
+
+/// Looks once, from any thread, and returns whether the process seems to be ending. If so, its end is dated no later
+/// than now.
+pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
+    record(peer, peer.process.condition()) != Condition::Healthy
+}
+
+/// Adds what the origin knows to the condition of the process, and records since when it is not healthy.
+fn record(peer: &Incarnation, of_process: Condition) -> Condition {
+    let condition = match of_process {
+        Condition::Ending => Condition::Ending,
+        _ if peer.erlang.dumps() => Condition::Ending,
+        // It was healthy when the pause began, and cannot leave a signal handler now.
+        _ if peer.pause.is_paused() => Condition::Healthy,
+        Condition::Healthy if is_suspect(peer) => Condition::Suspect,
+        other => other,
+    };
+    let mut since = peer.life.ending_since.lock();
+    *since = (condition != Condition::Healthy).then(|| since.unwrap_or_else(Instant::now));
+    condition
+}
+
+/// These signs prove nothing: a server may survive a fault, and a child may have printed the panic.
+fn is_suspect(peer: &Incarnation) -> bool {
+    peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
+        || peer.link.is_in_doubt.load(Ordering::Acquire)
+        || peer.console.tail().is_about_to_abort()
+}

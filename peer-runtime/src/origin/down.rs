@@ -1,0 +1,80 @@
+//! Publishes the end of a process: to its scope, to its handles, and to the calls in flight.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::describe::describe;
+use super::handle::LaunchSpec;
+use super::incarnation::Incarnation;
+use super::kind::PeerKind;
+use super::timeline::ActivityKind;
+use crate::api::options::{Crashes, PeerDown, Shutdown, StartOptions};
+use crate::api::owner::PeerEvent;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::{Cause, Ending};
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::util::timeouts::display;
+
+/// The process began to end `at` this time. If a start still waits for its boot, that start reports the end instead.
+pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Ending, at: Instant, is_awaited: bool) {
+    let ending = peer.life.ending.get_or_init(|| ending);
+    let (reason, cause, options) = (ending.reason(), ending.cause(), &peer.identity.options);
+    let has_started = peer.life.state() == PeerState::Running;
+    peer.event(PeerEvent::ConsoleEnd);
+    if cause != Cause::Requested && !is_awaited {
+        let exit = peer.life.unexpected.get_or_init(|| Arc::new(record(peer, ending, at, has_started)));
+        // A tool that succeeds is not an incident.
+        if launch_spec.linked && !(exit.is_tool && cause == Cause::Finished) {
+            peer.event(PeerEvent::Exited(Arc::clone(exit)));
+        }
+        // Fails if nothing listens.
+        let _ = launch_spec.exits.send(Arc::clone(exit));
+    }
+    let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
+    peer.history.add(ActivityKind::End, reason.to_string().into(), at);
+    peer.life.publish(PeerState::Down(reason.clone()), !is_stopped && options.peer_down == Some(PeerDown::Continue));
+    peer.console.printed.notify_waiters();
+    // Before the calls in flight fail, so that the link fails the test, and not a failed call.
+    let is_unasked = matches!(cause, Cause::Crash | Cause::Finished);
+    if is_unasked && has_started && launch_spec.linked && options.peer_down == Some(PeerDown::Crash) {
+        let explanation = peer.explain(reason).split_off(reason.to_string().len());
+        let report = describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string();
+        peer.event(PeerEvent::Crashed { report, at, is_trap: reason.is_trap() });
+    }
+    peer.erlang.end_input();
+    peer.link.outbox.close();
+    for (function, since) in peer.link.calls.close(reason) {
+        peer.history.add(ActivityKind::Call, function, since);
+    }
+    let (node, output) = (&peer.identity.node(), &peer.console.last_lines());
+    peer.event(PeerEvent::Down { node, reason, output, observations: &peer.life.observations });
+}
+
+fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -> UnexpectedExit {
+    let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
+        Some(limit) => Some(format!("it took longer than {}", display(limit))),
+        None => peer.explanation(&ending.exit),
+    };
+    UnexpectedExit {
+        node: peer.identity.name.to_string(),
+        ending: ending.clone(),
+        explanation,
+        at,
+        is_tool: peer.identity.kind == PeerKind::Tool,
+        policy: policy(&peer.identity.options, ending.cause(), has_started),
+        observations: Arc::clone(&peer.life.observations),
+    }
+}
+
+/// The policy that the options set. OTP's option `peer_down` takes the place of the check, unless `crashes` is set.
+fn policy(options: &StartOptions, cause: Cause, has_started: bool) -> Option<Crashes> {
+    let is_replaced = match (options.peer_down, cause) {
+        (None, _) | (Some(PeerDown::Crash), Cause::FailedStop) => false,
+        // It fails the test at once, but only for a peer that has started.
+        (Some(PeerDown::Crash), _) => has_started,
+        (Some(_), Cause::FailedStop) => !matches!(options.shutdown, Shutdown::Graceful(_)),
+        (Some(_), _) => true,
+    };
+    options.crashes.or(is_replaced.then_some(Crashes::Ignore))
+}

@@ -1,0 +1,54 @@
+//! Which peer a process belongs to, and how it was started.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use super::kind::PeerKind;
+use crate::api::options::{Shutdown, StartOptions};
+use crate::process::host::Stay;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::HALT;
+
+/// `Shutdown::Close`: from the end of the connection until the node has ended; then it is killed.
+const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
+
+pub(crate) struct Identity {
+    pub(crate) name: Arc<str>,
+    pub(crate) kind: PeerKind,
+    pub(super) options: Arc<StartOptions>,
+    pub(super) command_line: Arc<[OsString]>,
+    /// The path of its own directory, on its host.
+    pub(super) directory: Option<OsString>,
+    /// When the process was spawned.
+    pub(super) since: Instant,
+    /// The full name. The origin guesses it until the node reports it.
+    pub(super) node: Mutex<String>,
+    /// Behind a prefix, this is the id of the prefix until the node reports its own.
+    pub(super) os_pid: AtomicU32,
+}
+
+impl Identity {
+    pub(crate) fn node(&self) -> String {
+        self.node.lock().clone()
+    }
+
+    pub(crate) fn os_pid(&self) -> u32 {
+        self.os_pid.load(Ordering::Relaxed)
+    }
+
+    /// Its stay on a host that its options name.
+    pub(crate) fn stay(&self) -> Option<Stay> {
+        Stay::of(&self.options)
+    }
+
+    /// How long a stop may take before the process is killed.
+    pub(crate) fn grace(&self) -> Duration {
+        match self.options.shutdown {
+            Shutdown::Close => EXIT_AFTER_CLOSE,
+            Shutdown::Halt => HALT,
+            Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) => within,
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! One process of a peer. A restart replaces it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::console::Console;
+use super::crash_site::CrashSite;
+use super::erlang_peer::ErlangPeer;
+use super::identity::Identity;
+use super::kind::PeerKind;
+use super::life::{Life, Status};
+use super::link::Link;
+use super::pause::Pause;
+use super::timeline::History;
+use crate::api::options::Crashes;
+use crate::api::owner::{Owner, PeerEvent};
+use crate::api::verdict::{self, Cause, Facts, Observation, Verdict};
+use crate::diag::error::{Error, ErrorKind};
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::process::client::Process;
+
+/// The parts of one process that the handles of a peer share with its control task.
+pub(crate) struct Incarnation {
+    pub(crate) identity: Identity,
+    pub(crate) life: Life,
+    pub(crate) link: Link,
+    pub(crate) process: Arc<Process>,
+    pub(super) console: Console,
+    pub(super) pause: Pause,
+    pub(super) history: History,
+    pub(super) crash_site: CrashSite,
+    pub(super) erlang: ErlangPeer,
+    pub(super) owner: Arc<dyn Owner>,
+}
+
+impl Incarnation {
+    pub(super) fn event(&self, event: PeerEvent<'_>) {
+        self.owner.event(&self.identity.name, event);
+    }
+
+    /// Records what a public function returns to its caller. An error counts only if the test receives it.
+    pub(super) fn observe(&self, observation: Observation) {
+        if observation != Observation::Error || self.life.is_down() && self.owner.errors_reach_test() {
+            self.life.observations.add(observation);
+        }
+    }
+
+    /// Whether the process has ended by a crash, expected or not.
+    pub(super) fn has_crashed(&self) -> bool {
+        self.life.ending.get().filter(|ending| ending.cause() == Cause::Crash).is_some_and(|ending| {
+            let (is_tool, observed) =
+                (self.identity.kind == PeerKind::Tool, &self.life.observations.until(Instant::now()));
+            verdict::judge(Facts { ending, is_tool, is_late: false, observed, policy: Crashes::Fail })
+                != Verdict::NoCrash
+        })
+    }
+
+    /// Resumes the process if it is paused. The end of a peer, and of its scope, begins with this.
+    pub(crate) async fn undo_pause(&self) {
+        let _turn = self.pause.turn.lock().await;
+        if self.pause.is_paused()
+            && !self.process.has_ended()
+            && let Err(error) = self.pause.end(&self.process).await
+        {
+            self.console.note(&format!("cannot resume it: {error}"));
+        }
+    }
+
+    /// What explains in one line that the peer went down for `reason`: its last words, and where it was.
+    pub(super) fn explanation(&self, reason: &Reason) -> Option<String> {
+        if let Some(error) = self.process.keeper_error() {
+            return Some(format!("the keeper failed: {error}"));
+        }
+        self.erlang.slogan().or_else(|| self.crash_site.explain(self.console.tail().explanation(reason)))
+    }
+
+    /// The reason as text, with its explanation.
+    pub(super) fn explain(&self, reason: &Reason) -> String {
+        reason.explained(self.explanation(reason).as_deref())
+    }
+
+    pub(super) fn error(&self, kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Error {
+        // The text of a panic contains what the node printed last.
+        let tail = if matches!(kind, ErrorKind::Panic(_)) { String::new() } else { self.console.last_lines() };
+        Error::new(kind, operation, what).on(self.identity.node()).output(tail)
+    }
+
+    /// Returns an error of `operation` unless the peer runs.
+    pub(super) fn check_running(&self, operation: impl FnOnce() -> String) -> Result<(), Error> {
+        let (kind, what) = match self.life.status() {
+            Status { state: PeerState::Running, is_stopping: false, .. } => return Ok(()),
+            Status { state: PeerState::Running, .. } => {
+                (ErrorKind::NoConnection(None), "the node is stopping".to_owned())
+            }
+            Status { state: PeerState::Booting, .. } => {
+                (ErrorKind::NoConnection(None), "the node is still booting; wait until it has started".to_owned())
+            }
+            Status { state: PeerState::Down(reason), is_kept, .. } => {
+                let what = format!("the node is down: {}", self.explain(&reason));
+                (if is_kept { ErrorKind::NoConnection(Some(reason)) } else { ErrorKind::NoProcess(Some(reason)) }, what)
+            }
+        };
+        Err(self.error(kind, operation(), what))
+    }
+}

@@ -1,0 +1,137 @@
+//! The side of a peer's life that its handles see: they send requests to the control task, and read what it publishes.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::state_machine::Request;
+use crate::api::observation::Observations;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::Ending;
+use crate::diag::reason::Reason;
+use crate::diag::state::PeerState;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+
+/// A request, and who waits for it. The sender is dropped without an answer if another cause ends the process first.
+pub(super) type Order = (Request, Option<oneshot::Sender<()>>);
+
+pub(crate) struct Life {
+    status: Mutex<Status>,
+    orders: mpsc::UnboundedSender<Order>,
+    gone: watch::Sender<bool>,
+    /// When the process was first seen to be ending, unless it has been seen healthy since.
+    pub(super) ending_since: Mutex<Option<Instant>>,
+    /// Set before the state is `Down`.
+    pub(super) ending: OnceLock<Ending>,
+    /// Set if the end was not requested, or was a failed stop.
+    pub(super) unexpected: OnceLock<Arc<UnexpectedExit>>,
+    pub(super) observations: Arc<Observations>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Status {
+    pub(super) state: PeerState,
+    /// Whether a stop was requested. There is only one.
+    pub(super) is_stopping: bool,
+    /// Whether the peer is down, and `PeerDown::Continue` lets `stop` succeed once.
+    pub(super) is_kept: bool,
+}
+
+impl Life {
+    pub(super) fn new() -> (Self, mpsc::UnboundedReceiver<Order>) {
+        let (orders, inbox) = mpsc::unbounded_channel();
+        let status = Mutex::new(Status { state: PeerState::Booting, is_stopping: false, is_kept: false });
+        let (ending_since, ending, unexpected, observations) = Default::default();
+        (Self { status, orders, gone: watch::channel(false).0, ending_since, ending, unexpected, observations }, inbox)
+    }
+
+    pub(crate) fn state(&self) -> PeerState {
+        self.status.lock().state.clone()
+    }
+
+    pub(crate) fn is_down(&self) -> bool {
+        matches!(self.status.lock().state, PeerState::Down(_))
+    }
+
+    pub(super) fn status(&self) -> Status {
+        self.status.lock().clone()
+    }
+
+    /// Only the control task calls this.
+    pub(super) fn publish(&self, state: PeerState, is_kept: bool) {
+        let mut status = self.status.lock();
+        (status.state, status.is_kept) = (state, is_kept);
+    }
+
+    /// Only the control task calls this, as its last step.
+    pub(super) fn publish_gone(&self) {
+        self.gone.send_replace(true);
+    }
+
+    pub(super) fn request(&self, request: Request) {
+        // Fails if the process has ended.
+        let _ = self.orders.send((request, None));
+    }
+
+    /// Requests a [`Request::Stop`] or a [`Request::Abandon`]. Fails with the status if there is nothing to stop.
+    pub(super) fn request_stop(&self, request: Request) -> Result<oneshot::Receiver<()>, Status> {
+        let mut status = self.status.lock();
+        let (done, wait) = oneshot::channel();
+        if std::mem::take(&mut status.is_kept) {
+            let _ = done.send(()); // Cannot fail: `wait` is here.
+        } else if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
+            return Err(status.clone());
+        } else {
+            status.is_stopping = true;
+            // Fails if the process has ended, which `wait` reports.
+            let _ = self.orders.send((request, Some(done)));
+        }
+        Ok(wait)
+    }
+
+    /// Begins to stop the peer because its scope ends, unless it is stopping or down.
+    pub(crate) fn end_with_scope(&self) {
+        let _ = self.request_stop(Request::Stop(Reason::ScopeEnded));
+    }
+
+    /// Kills the peer because its scope cannot wait for its stop.
+    pub(crate) fn abandon_with_scope(&self) {
+        self.request(Request::Abandon(Reason::ScopeEnded));
+    }
+
+    /// Waits until all earlier requests are delivered, and until a crash that has begun has ended the process. Returns
+    /// whether the process still runs.
+    pub(crate) fn confirm(&self) -> impl Future<Output = bool> + Send + use<> {
+        let (done, wait) = oneshot::channel();
+        // Fails if the process has ended, which `wait` reports.
+        let _ = self.orders.send((Request::Confirm, Some(done)));
+        async { wait.await.is_ok() }
+    }
+
+    /// Waits until the peer is gone, if it has begun to end.
+    #[cfg(feature = "faults")]
+    pub(crate) async fn finish_crash(&self) {
+        if !self.confirm().await {
+            self.wait_gone().await;
+        }
+    }
+
+    #[cfg(feature = "faults")]
+    pub(crate) fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
+        self.unexpected.get().cloned()
+    }
+
+    /// Waits until the process has ended and its name and ports are free. Returns why it went down.
+    pub(crate) async fn wait_gone(&self) -> Reason {
+        io_thread::is_set(&mut self.gone.subscribe()).await;
+        self.ending.get().map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+    }
+
+    /// Returns the reason, if the process had begun to end by itself at this time.
+    pub(super) fn ended_by(&self, time: Instant) -> Option<Reason> {
+        let exit = self.unexpected.get().filter(|exit| exit.at <= time && !exit.was_stopping())?;
+        Some(exit.ending.exit.clone())
+    }
+}

@@ -1,0 +1,38 @@
+//! The state of a peer's control connection. For a program, only its standard input is left of that.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{OnceLock, Weak};
+
+use super::pending_calls::PendingCalls;
+use crate::diag::panic::RemoteBacktrace;
+use crate::os;
+use crate::protocol::link::handshake::Hello;
+use crate::protocol::link::outbox::Outbox;
+use crate::util::mutex::Mutex;
+
+#[derive(Default)]
+pub(crate) struct Link {
+    pub(super) frame_limit: usize,
+    /// Whether the node speaks the [`first_edition`](crate::protocol::wire::first_edition) of the protocol.
+    pub(super) is_first_edition: bool,
+    pub(super) hello: OnceLock<Hello>,
+    pub(super) outbox: Outbox,
+    pub(super) calls: PendingCalls,
+    /// Backtraces of the node's panics, as long as something may fetch them.
+    pub(super) backtraces: Mutex<Vec<Weak<RemoteBacktrace>>>,
+    /// Whether the node has announced its `exit`.
+    pub(super) has_halted: AtomicBool,
+    /// Set from the end of the console until the node proves that its TCP connection is still open.
+    pub(super) is_in_doubt: AtomicBool,
+}
+
+impl Link {
+    /// The number of the node's process in addresses. Known after its hello.
+    pub(crate) fn home(&self) -> Option<u128> {
+        self.hello.get().map(|hello| hello.home)
+    }
+
+    pub(super) fn same_build(&self) -> bool {
+        self.hello.get().is_some_and(|hello| hello.build == os::build_id())
+    }
+}

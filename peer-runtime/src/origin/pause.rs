@@ -1,0 +1,38 @@
+//! Whether the test has paused a process.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::Mutex;
+
+use crate::process::client::Process;
+
+#[derive(Debug, Default)]
+pub(super) struct Pause {
+    is_paused: AtomicBool,
+    /// Held while the process is being paused or resumed.
+    pub(super) turn: Mutex<()>,
+}
+
+impl Pause {
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Acquire)
+    }
+
+    pub(super) async fn begin(&self, process: &Process) -> io::Result<()> {
+        // Set first, so that a caller that finds the process stopped also finds the cause.
+        self.is_paused.store(true, Ordering::Release);
+        if let Err(error) = process.pause().await {
+            // Some of its processes may have stopped.
+            self.end(process).await?;
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn end(&self, process: &Process) -> io::Result<()> {
+        process.resume().await?;
+        self.is_paused.store(false, Ordering::Release);
+        Ok(())
+    }
+}
