@@ -148,15 +148,14 @@ fn halt_with(status: i32) {
     peer::node::halt(status);
 }
 
-/// The node ends and closes its connection, but its prefix goes on, like one that reaches another machine.
+/// The node dies and its connection closes, but its prefix goes on, like one that reaches another machine.
 #[peer_test]
-async fn a_kill_that_meets_a_closing_connection_is_done() -> peer::Result {
-    for _ in 0..5 {
-        let exec = through_shell(r#""$@"; exec sleep 1000"#, "sh".as_ref());
-        let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0), peer_down: PeerDown::Crash }).await?;
-        signal("KILL", peer.os_pid().unwrap());
-        ended(peer.os_pid().unwrap()).await;
-        peer.kill().await?;
-    }
+async fn a_kill_does_not_claim_a_node_that_died_behind_its_prefix() -> peer::Result {
+    let exec = through_shell(r#""$@"; exec sleep 1000"#, "sh".as_ref());
+    let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0) }).await?;
+    signal("KILL", peer.os_pid().unwrap());
+    ended(peer.os_pid().unwrap()).await;
+    says(peer.kill().await.unwrap_err(), &["went down by itself first"]);
+    assert_eq!(peer.gone().await, Reason::ConnectionClosed);
     Ok(())
 }

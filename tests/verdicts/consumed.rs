@@ -1,0 +1,210 @@
+//! Places that the matrix lacks: a `Drop`, hooks, groups, and the indirect ways into a history.
+
+use std::future::{pending, ready};
+
+use peer::history::{History, RegisterInput, Registers};
+use peer::nemesis::Nemesis;
+use peer::prelude::*;
+use support::{DEADLINE, Ran, driven, run, sum};
+
+use crate::subject::{Death, Kind, Subject, hang};
+
+const EXITED: &str = "` went down: exit status 3";
+const EXCUSED: &str = "only a failed call or wait showed this to the test";
+
+async fn crashed_node() -> peer::Result<Peer> {
+    let subject = Subject::start(Kind::Node, false).await?;
+    subject.crash(Death::Exit).await?;
+    Ok(subject.peer)
+}
+
+fn ran(test: &str) -> Ran {
+    run(driven!(test).env("PEER_DUMP_DIR", "off"))
+}
+
+/// The handle of a hand-written harness.
+struct KillsAndWaits(Peer);
+
+impl Drop for KillsAndWaits {
+    fn drop(&mut self) {
+        let peer = self.0.clone();
+        let end = async move { (peer.kill().await.ok(), peer.gone().await) };
+        std::thread::spawn(|| tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(end))
+            .join()
+            .unwrap();
+    }
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn panics_before_its_drop() -> peer::Result {
+    let _server = KillsAndWaits(crashed_node().await?);
+    panic!("no reply")
+}
+
+#[peer_test]
+async fn what_a_drop_learns_after_a_failure_leaves_the_crash_at_the_head_of_the_report() {
+    let text = ran("panics_before_its_drop").failed().text();
+    let (_, after) = text.split_once(EXITED).expect(&text);
+    support::says(after, &["later, peer test", "no reply"]);
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn records_errors_indirectly() -> peer::Result {
+    let history = History::<Registers<u64>>::new().timeout(DEADLINE);
+    let (client, nodes) = (history.client(0), [crashed_node().await?, crashed_node().await?, crashed_node().await?]);
+    let by_hand = client.invoke("x", RegisterInput::Write(1));
+    by_hand.unknown(nodes[0].call(hang, ()).await.unwrap_err().to_string());
+    let node = nodes[1].clone();
+    client.write("x", 2, async { tokio::spawn(async move { node.call(hang, ()).await }).await.unwrap() }).await;
+    let has_called = tokio::sync::Notify::new();
+    let round = async |_| {
+        assert!(nodes[2].call(hang, ()).await.is_err());
+        has_called.notify_one();
+    };
+    tokio::select! {
+        _ = history.clients(1, round) => {}
+        () = has_called.notified() => {}
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn no_error_in_a_history_excuses_a_crash() {
+    let text = ran("records_errors_indirectly").failed().stdout;
+    let (_, cause) = text.split_once("crashed unnoticed").expect(&text);
+    assert_eq!(cause.split("\n\n").next().unwrap().matches(EXITED).count(), 3, "{text}");
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn calls_beside_a_history() -> peer::Result {
+    let (history, node) = (History::<Registers<u64>>::new().timeout(DEADLINE), crashed_node().await?);
+    let client = history.client(0);
+    tokio::select! {
+        biased;
+        _ = client.write("x", 1, pending::<peer::Result>()) => {}
+        called = node.call(hang, ()) => assert!(called.is_err()),
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_failed_call_of_the_body_excuses_a_crash_while_a_history_records() {
+    assert_eq!(ran("calls_beside_a_history").passed().text().matches(EXCUSED).count(), 1);
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn breaks_a_barrier_after_a_restart() -> peer::Result {
+    let node = crashed_node().await?;
+    node.restart().await?;
+    let (waited, killed) = tokio::join!(peer::barrier("never"), node.kill());
+    Ok(killed.map(|()| assert!(waited.is_err()))?)
+}
+
+#[peer_test]
+async fn an_observation_of_one_process_excuses_no_earlier_one() {
+    ran("breaks_a_barrier_after_a_restart").failed().says(&[EXITED]);
+}
+
+#[peer_group]
+mod cleanup {
+    use super::*;
+
+    #[init_per_testcase]
+    async fn init_per_testcase() -> peer::Result<Peer> {
+        crashed_node().await
+    }
+
+    #[end_per_testcase]
+    async fn end_per_testcase(node: &Peer) {
+        assert!(node.call(hang, ()).await.is_err());
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn ignores_its_node() {}
+}
+
+#[peer_test]
+async fn an_error_in_an_end_hook_excuses_no_crash() {
+    ran("cleanup::ignores_its_node").failed().says(&["crashed unnoticed", EXITED]);
+}
+
+#[peer_group]
+mod shared {
+    use super::*;
+
+    #[init_per_group]
+    async fn init_per_group() -> peer::Result<Subject> {
+        Subject::start(Kind::Exec, false).await
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn ends_during_a_crash(subject: &Subject) -> peer::Result {
+        subject.begin_to_die(&mut subject.arm().await?, Death::SlowHandler).await
+    }
+}
+
+#[peer_test]
+async fn the_end_of_a_group_waits_for_a_crash_handler() {
+    ran("shared::ends_during_a_crash").failed().says(&["init_per_group", "went down: killed by signal 11"]);
+}
+
+#[remote]
+fn leave() {
+    peer::node::halt(0);
+}
+
+#[peer_test(nodes = 4)]
+async fn a_workload_may_end_and_restart_the_nodes_of_a_nemesis(nodes: Nodes) -> peer::Result {
+    let (is_done, left) = (std::cell::Cell::new(false), nodes[2].os_pid());
+    let workload = async {
+        nodes[0].kill().await?;
+        nodes[0].restart().await?;
+        nodes[1].stop().await?;
+        assert!(nodes[2].call(leave, ()).await.is_err());
+        is_done.set(true);
+        pending().await
+    };
+    let before = nodes[3].os_pid();
+    Nemesis::new(&nodes)
+        .role("last", || ready(nodes.last().filter(|_| is_done.get())))
+        .schedule("peer schedule 1\npause last for 1ms\nkill all for 1ms\npause all for 1ms\nend")
+        .run(Duration::ZERO, workload)
+        .await?;
+    assert_eq!((nodes[1].state(), nodes[2].os_pid()), (PeerState::Down(Reason::Stopped), left));
+    assert_ne!(nodes[3].os_pid(), before);
+    assert_eq!(nodes[0].call(sum, (vec![1, 2],)).await?, 3);
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn loses_power_during_a_crash() -> peer::Result {
+    let subject = Subject::start(Kind::Exec, true).await?;
+    let crash = async || {
+        subject.begin_to_die(&mut subject.arm().await?, Death::SlowHandler).await?;
+        Ok::<_, peer::Failure>(&subject.peer)
+    };
+    let schedule = format!("peer schedule 1\n{} dying for 1ms\nend", support::variable("PEER_TEST_FAULT"));
+    Nemesis::new(std::slice::from_ref(&subject.peer))
+        .role("dying", crash)
+        .schedule(schedule)
+        .run(Duration::ZERO, pending())
+        .await
+}
+
+#[peer_test]
+async fn no_fault_of_the_nemesis_hides_a_crash() {
+    if !crate::has_disks().await {
+        skip("the kernel refuses simulated disks");
+    }
+    for fault in ["kill", "power_off", "pause"] {
+        let ran = run(driven!("loses_power_during_a_crash").env("PEER_TEST_FAULT", fault).env("PEER_DUMP_DIR", "off"));
+        ran.failed().says(&["went down by itself: killed by signal 11"]);
+    }
+}

@@ -1,0 +1,26 @@
+//! The verdict on a test whose peer crashes, and the lines of a pass that proves less than it seems to.
+//!
+//! The matrix combines ways to die, kinds of peers, operations, timings and contexts, and runs a seeded sample.
+//! `VERDICT_SEED=2` draws another one. `VERDICT_CELLS=all` runs all cells, and `VERDICT_CELLS="Remote kill"` those with
+//! these words.
+#![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
+
+mod book;
+mod caveats;
+mod cell;
+mod consumed;
+mod dying;
+mod matrix;
+mod operations;
+mod subject;
+
+use peer::prelude::*;
+
+/// Whether the kernel allows simulated disks. In CI it must.
+async fn has_disks() -> bool {
+    let started = ct_peer!({ program: "true", disk: true }).await;
+    assert!(started.is_ok() || std::env::var_os("CI").is_none(), "{started:?}");
+    started.is_ok()
+}
+
+peer::main!();
