@@ -221,3 +221,13 @@ async fn a_test_that_nextest_terminates_leaves_its_report_and_its_bundle() {
         says(text(bundle.join("stacks.txt")), &[&location("let _second")]);
     }
 }
+
+#[peer_test(timetrap = "off")]
+async fn under_nextest_a_passing_test_shows_its_caveats() {
+    needs_nextest();
+    // One test has `peer::main!()`, and one has stock libtest.
+    let tests = "test(=caveats::histories) + test(=stop::policies::stdio::frozen_halt_within)";
+    let ran =
+        run(&mut cargo(&["nextest", "run", "--color=never", "--run-ignored=all", "-E", tests], &["verdicts", "it"]));
+    ran.says(&["2 passed", "a history was never checked", "was killed with SIGKILL"]);
+}
