@@ -109,6 +109,55 @@ async fn an_observation_of_one_process_excuses_no_earlier_one() {
     ran("breaks_a_barrier_after_a_restart").failed().says(&[EXITED]);
 }
 
+#[remote]
+async fn wait_for_the_others(arrived: peer::Address<()>) {
+    let waiting = support::sent(peer::barrier("never"));
+    arrived.send(());
+    assert!(waiting.await.is_err());
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "other tests run it"]
+async fn casts_a_barrier(nodes: Nodes) -> peer::Result {
+    let (subject, arrived) = (Subject::start(Kind::Node, false).await?, mailbox("arrived"));
+    nodes[0].cast(wait_for_the_others, (arrived.address(),));
+    arrived.recv().await?;
+    subject.crash(Death::Exit).await
+}
+
+#[peer_test]
+async fn an_error_that_stays_in_a_node_excuses_no_crash() {
+    ran("casts_a_barrier").failed().says(&["crashed unnoticed", EXITED]);
+}
+
+/// A program that exits with status 3 in its second boot.
+async fn unable_to_recover() -> peer::Result<Peer> {
+    let script = "test -e log && exit 3; touch log; echo up; exec sleep 1000";
+    Ok(ct_peer!({ program: ("sh", ["-c", script]), own_dir: true, ready: Ready::Line("up") }).await?)
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn drops_a_restart() -> peer::Result {
+    let server = unable_to_recover().await?;
+    drop(support::sent(Box::pin(server.restart())));
+    support::until("the crash", async || format!("{server:?}").contains("Down(Exited(3))")).await;
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn awaits_a_restart() -> peer::Result {
+    assert!(unable_to_recover().await?.restart().await.unwrap_err().is_boot_failed());
+    Ok(())
+}
+
+#[peer_test]
+async fn a_crash_during_a_restart_needs_an_observation() {
+    ran("drops_a_restart").failed().says(&["crashed unnoticed", EXITED]);
+    ran("awaits_a_restart").passed().says(&[EXITED, EXCUSED]);
+}
+
 #[peer_group]
 mod cleanup {
     use super::*;
@@ -152,6 +201,30 @@ mod shared {
 #[peer_test]
 async fn the_end_of_a_group_waits_for_a_crash_handler() {
     ran("shared::ends_during_a_crash").failed().says(&["init_per_group", "went down: killed by signal 11"]);
+}
+
+#[peer_group]
+mod shared_history {
+    use super::*;
+
+    #[init_per_group]
+    async fn init_per_group() -> History<Registers<u64>> {
+        History::new()
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn records_by_hand(history: &History<Registers<u64>>) -> peer::Result {
+        let node = crashed_node().await?;
+        let write = history.client(0).invoke("x", RegisterInput::Write(1));
+        write.unknown(node.call(hang, ()).await.unwrap_err());
+        Ok(())
+    }
+}
+
+#[peer_test]
+async fn the_history_of_a_group_consumes_errors_and_must_be_checked() {
+    ran("shared_history::records_by_hand").failed().says(&["crashed unnoticed", "a history was never checked"]);
 }
 
 #[remote]

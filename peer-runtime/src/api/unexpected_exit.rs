@@ -25,16 +25,10 @@ pub(crate) struct UnexpectedExit {
 }
 
 impl UnexpectedExit {
-    /// The verdict at `time`. `scope_end` is when the scope of the peer began to end, and `default` the policy of its
-    /// test.
-    pub(crate) fn verdict(&self, time: Instant, scope_end: Option<Instant>, default: Crashes) -> Verdict {
-        verdict::judge(Facts {
-            ending: &self.ending,
-            is_tool: self.is_tool,
-            is_late: scope_end.is_some_and(|end| self.at > end),
-            observed: &self.observations.until(time),
-            policy: self.policy.unwrap_or(default),
-        })
+    /// The verdict from the observations so far. `default` is the policy of the test.
+    pub(crate) fn verdict(&self, is_late: bool, default: Crashes) -> Verdict {
+        let (observed, policy) = (&self.observations.until(Instant::now()), self.policy.unwrap_or(default));
+        verdict::judge(Facts { ending: &self.ending, is_tool: self.is_tool, is_late, observed, policy })
     }
 
     pub(crate) fn is_crash(&self) -> bool {

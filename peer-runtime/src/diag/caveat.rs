@@ -41,8 +41,27 @@ pub(crate) enum Doubt {
     FileOutside { node: String, path: PathBuf },
     /// A power loss left a file alone, since the node writes it synchronously.
     ExemptFile { node: String, path: PathBuf },
-    /// A stop needed SIGKILL: after this time, or else because a signal had suspended the process.
-    Killed { node: String, after: Option<Duration> },
+    /// A stop needed SIGKILL.
+    Killed { node: String, why: Escalation },
+}
+
+/// Why a stop needs SIGKILL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Escalation {
+    /// It has taken longer than this.
+    Overdue(Duration),
+    Suspended,
+    ScopeDeadline,
+}
+
+impl fmt::Display for Escalation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Overdue(grace) => write!(f, "did not stop within {}", display(*grace)),
+            Self::Suspended => f.write_str("did not run, because a signal such as SIGSTOP had stopped it"),
+            Self::ScopeDeadline => f.write_str("did not stop in the time that the end of its test or group allows"),
+        }
+    }
 }
 
 impl fmt::Display for Doubt {
@@ -73,12 +92,7 @@ impl fmt::Display for Doubt {
             Self::ExemptFile { node, path } => {
                 write!(f, "the power loss of `{node}` did not test {path:?}, which it opened for synchronous writes")
             }
-            Self::Killed { node, after: Some(time) } => {
-                write!(f, "`{node}` did not stop within {}, and was killed with SIGKILL", display(*time))
-            }
-            Self::Killed { node, after: None } => {
-                write!(f, "`{node}` could not stop, because a signal had suspended it, and was killed with SIGKILL")
-            }
+            Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
         }
     }
 }

@@ -67,7 +67,8 @@ impl<'a> Player<'a> {
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(played).await, has_played.send_replace(true)).0
             },);
-        if let Some((name, reason)) = crash {
+        // The error of a failed restart says more about that crash.
+        if let Some((name, reason)) = crash.filter(|_| !result.as_ref().is_err_and(Error::is_boot_failed)) {
             return Err(error(ErrorKind::Returned, format!("`{name}` went down by itself: {reason}")));
         }
         result.and_then(|()| self.check_losses())
@@ -88,15 +89,15 @@ impl<'a> Player<'a> {
 
     async fn play_steps(&self, Played { schedule, seed }: &Played) -> Result<(), Error> {
         // A drawn schedule repeats each listed fault with other nodes and times. In a written one, each line is listed.
-        let listed = |step: &Step| if seed.is_some() { step.fault() } else { step.to_string() };
-        let mut not_run = HashMap::new();
-        for fault in schedule.steps.iter().map(listed) {
-            not_run
-                .entry(fault.clone())
-                .or_insert_with(|| self.cluster.scope.caveats().raise(Doubt::FaultNotRun(fault)));
-        }
+        let raise = |fault| self.cluster.scope.caveats().raise(Doubt::FaultNotRun(fault));
+        let mut listed = HashMap::new();
+        let caveat_of = |step: &Step| match seed {
+            Some(_) => listed.entry(step.fault()).or_insert_with(|| raise(step.fault())).clone(),
+            None => raise(step.to_string()),
+        };
+        let caveats: Vec<_> = schedule.steps.iter().map(caveat_of).collect();
         let mut last = None;
-        for step in &schedule.steps {
+        for (step, not_run) in schedule.steps.iter().zip(caveats) {
             let aimed = self.unless_stopped(async {
                 self.wait(step.wait, last).await?;
                 self.aim(&step.target, last).await
@@ -107,7 +108,7 @@ impl<'a> Player<'a> {
             };
             self.trial.injected.lock().push(self.cluster.scope.since().elapsed());
             if self.cluster.inject(step, &hit, self.unless_stopped(io_thread::sleep(step.lasting))).await? {
-                not_run.get(&listed(step)).inspect(|caveat| caveat.withdraw());
+                not_run.withdraw();
             }
             last = Some(step);
         }

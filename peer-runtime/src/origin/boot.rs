@@ -122,7 +122,7 @@ pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: 
         let starting = owner.starting();
         io_thread::spawn(async move {
             let launch_spec = LaunchSpec::new(name, options, request, owner, linked, disk);
-            let begun = match begin(&launch_spec, SpawnRequest::clone(&launch_spec.request)).await {
+            let begun = match begin(&launch_spec, false).await {
                 Ok((current, booted)) => {
                     let handle = Handle::new(launch_spec, current);
                     let unfinished = Unfinished(Some(Peer::from_handle(Arc::clone(&handle))));
@@ -196,8 +196,9 @@ pub(super) type BootResult = oneshot::Receiver<Result<(), Error>>;
 /// Spawns the process and starts its control process. Runs on the I/O thread.
 pub(super) async fn begin(
     launch_spec: &LaunchSpec,
-    mut request: SpawnRequest,
+    is_restart: bool,
 ) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
+    let mut request = if is_restart { launch_spec.request_again() } else { SpawnRequest::clone(&launch_spec.request) };
     let begun = Instant::now();
     let LaunchSpec { name, options, kind, .. } = launch_spec;
     let node = first_name(options, name);
@@ -283,7 +284,8 @@ pub(super) async fn begin(
         message::small(&ToPeer::Boot(spec.clone()))
     };
     let launch_spec = launch_spec.clone();
-    let control = Control { peer: Arc::clone(&peer), launch_spec, orders, waiter, readiness, reservation, begun };
+    let control =
+        Control { peer: Arc::clone(&peer), launch_spec, orders, waiter, readiness, reservation, begun, is_restart };
     io_thread::spawn(control.run(Wiring { spawned, listener, spec, boot }));
     Ok((peer, result))
 }

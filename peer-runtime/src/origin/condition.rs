@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::incarnation::Incarnation;
+use crate::os;
 use crate::protocol::wire::keeper::Condition;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
@@ -35,7 +36,7 @@ pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
 fn record(peer: &Incarnation, of_process: Condition) -> Condition {
     let condition = match of_process {
         Condition::Ending => Condition::Ending,
-        _ if peer.erlang.dumps() => Condition::Ending,
+        _ if is_writing_dump(peer) => Condition::Ending,
         // It was healthy when the pause began, and cannot leave a signal handler now.
         _ if peer.pause.is_paused() => Condition::Healthy,
         Condition::Healthy if is_suspect(peer) => Condition::Suspect,
@@ -46,9 +47,16 @@ fn record(peer: &Incarnation, of_process: Condition) -> Condition {
     condition
 }
 
-/// These signs prove nothing: a server may survive a fault, and a child may have printed the panic.
+/// Whether an Erlang node has its crash dump open.
+fn is_writing_dump(peer: &Incarnation) -> bool {
+    let Some(dump) = peer.erlang.dump().and_then(|dump| dump.canonicalize().ok()) else { return false };
+    os::written_files(peer.process.pid).iter().any(|(_, path, _)| *path == dump)
+}
+
+/// These signs prove nothing: a server may survive a fault, and a child may have printed the panic or written the dump.
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
+        || peer.erlang.dump().is_some()
         || peer.link.is_in_doubt.load(Ordering::Acquire)
         || peer.console.tail().is_about_to_abort()
 }

@@ -60,6 +60,7 @@ pub(super) struct Control {
     pub(super) readiness: Option<Arc<Readiness>>,
     pub(super) reservation: Reservation,
     pub(super) begun: Instant,
+    pub(super) is_restart: bool,
 }
 
 /// Work that ends with an event for the state machine.
@@ -123,7 +124,13 @@ impl Control {
         let reason = ending.reason().clone();
         self.debug(&format!("down: {reason}"));
         drop(self.reservation);
-        down::publish(&peer, &self.launch_spec, ending, at, self.waiter.is_some());
+        // The caller of a restart has a handle already, and may ignore the error or drop the future.
+        let is_reported = match self.waiter {
+            Some(BootWaiter::Start { .. }) => !self.is_restart,
+            Some(BootWaiter::Notify(_)) => true,
+            None => false,
+        };
+        down::publish(&peer, &self.launch_spec, ending, at, is_reported);
         if let Some(waiter) = self.waiter {
             waiter.fail(&peer, self.readiness.as_deref(), &reason);
         }
@@ -266,7 +273,7 @@ impl Control {
             }
             Action::Kill => peer.process.kill(),
             Action::CloseLink => peer.link.outbox.close(),
-            Action::ReportEscalation(after) => stopping::report_escalation(&peer, after),
+            Action::ReportEscalation(why) => stopping::report_escalation(&peer, why),
             Action::ReportStuckCrash => {
                 peer.console.note(&format!("has crashed, and did not end within {}: killed", display(LOOK_AT_CRASH)));
             }

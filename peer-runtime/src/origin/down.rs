@@ -16,16 +16,16 @@ use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::util::timeouts::display;
 
-/// The process began to end `at` this time. If a start still waits for its boot, that start reports the end instead.
-pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Ending, at: Instant, is_awaited: bool) {
+/// The process began to end `at` this time. `is_reported` says that the result of its start reports the end instead.
+pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Ending, at: Instant, is_reported: bool) {
     let ending = peer.life.ending.get_or_init(|| ending);
     let (reason, cause, options) = (ending.reason(), ending.cause(), &peer.identity.options);
     let has_started = peer.life.state() == PeerState::Running;
     peer.event(PeerEvent::ConsoleEnd);
-    if cause != Cause::Requested && !is_awaited {
+    if cause != Cause::Requested {
         let exit = peer.life.unexpected.get_or_init(|| Arc::new(record(peer, ending, at, has_started)));
         // A tool that succeeds is not an incident.
-        if launch_spec.linked && !(exit.is_tool && cause == Cause::Finished) {
+        if launch_spec.linked && !is_reported && !(exit.is_tool && cause == Cause::Finished) {
             peer.event(PeerEvent::Exited(Arc::clone(exit)));
         }
         // Fails if nothing listens.

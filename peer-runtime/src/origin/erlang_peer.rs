@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
@@ -89,9 +89,9 @@ impl ErlangPeer {
         self.io.end();
     }
 
-    /// Whether it has begun its crash dump.
-    pub(super) fn dumps(&self) -> bool {
-        self.dump.as_ref().is_some_and(|dump| dump.exists())
+    /// Its crash dump, once that exists.
+    pub(super) fn dump(&self) -> Option<&Path> {
+        self.dump.as_deref().filter(|dump| dump.exists())
     }
 
     /// The first line of its crash dump that says why it crashed.

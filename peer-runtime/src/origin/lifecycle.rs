@@ -65,7 +65,7 @@ impl Peer {
     /// ends a peer that is booting, paused or being stopped. A `stop` in progress then fails with the reason. Behind a
     /// prefix such as `ssh` it kills the prefix, and the node ends with its connection.
     ///
-    /// A crash that has already begun stays a crash. `kill` gives its signal handler up to 5 s to finish.
+    /// A crash that has already begun stays a crash. `kill` then waits a few seconds for its exit status, and fails.
     ///
     /// # Errors
     /// `is_noproc` if the peer is already down, or if another cause ended it first.
@@ -238,13 +238,19 @@ impl Peer {
                 ));
             };
             // On the I/O thread, so that the restart continues if this future is dropped.
-            let handle = Arc::clone(&peer.handle);
+            let (handle, old) = (Arc::clone(&peer.handle), peer.current());
             let restarted = io_thread::run(async move {
                 let restarted = restart(&peer).await;
                 drop(restarting);
                 restarted
             });
-            restarted.await.ok_or_else(|| io_thread_ended(RESTART))??;
+            restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
+                // The error of a boot is about the new process. It says nothing about the end of the old one.
+                let current = handle.current();
+                if !Arc::ptr_eq(&current, &old) {
+                    current.observe(Observation::Error);
+                }
+            })?;
             let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
             // Not on the I/O thread, since it may need the runtime of the test.
             prepare().await.map_err(|problem| {
@@ -310,7 +316,7 @@ async fn restart(peer: &Peer) -> Result<(), Error> {
     let before = old.identity.os_pid();
     drop(old);
     handle.adopt()?;
-    let (current, booted) = boot::begin(launch_spec, launch_spec.request_again()).await?;
+    let (current, booted) = boot::begin(launch_spec, true).await?;
     current.console.note(&format!("restarted by `restart`; the old os pid was {before}"));
     handle.replace(current);
     if let Err(error) = handle.adopt() {

@@ -32,6 +32,11 @@ impl Link {
         self.hello.get().map(|hello| hello.home)
     }
 
+    /// Whether the origin waits for the result of a call.
+    pub(crate) fn is_called(&self) -> bool {
+        self.calls.in_flight().iter().any(|call| call.has_caller)
+    }
+
     pub(super) fn same_build(&self) -> bool {
         self.hello.get().is_some_and(|hello| hello.build == os::build_id())
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::api::options::Signal;
 use crate::api::verdict::{self, Ending, Requests, StopRequest};
+use crate::diag::caveat::Escalation;
 use crate::diag::reason::Reason;
 use crate::protocol::wire::keeper::Condition;
 use crate::util::timeouts::KILLED;
@@ -43,8 +44,8 @@ pub(super) enum Request {
     Signal(Signal),
     /// Do nothing but answer, once all earlier requests are delivered and the process is not ending.
     Confirm,
-    /// Kill it, since its stop has failed: after this time, or else because it is suspended.
-    Escalate(Option<Duration>),
+    /// Kill it, since its stop has failed.
+    Escalate(Escalation),
 }
 
 #[derive(Debug)]
@@ -81,7 +82,7 @@ pub(super) enum Action {
     Wait(Duration),
     Kill,
     CloseLink,
-    ReportEscalation(Option<Duration>),
+    ReportEscalation(Escalation),
     /// The process has crashed, and does not end.
     ReportStuckCrash,
     /// The process has not ended after SIGKILL.
@@ -137,7 +138,10 @@ impl StateMachine {
                 Vec::from_iter((self.rules.boot_reports == 0).then_some(Action::ReportStart))
             }
             // There is no time for an examination.
-            (Event::Requested(Request::Abandon(why)), Phase::Up | Phase::Stopping { .. }) => self.abandon(why),
+            (Event::Requested(request @ Request::Abandon(_)), Phase::Up) => self.deliver(request),
+            (Event::Requested(Request::Abandon(_)), Phase::Stopping { .. }) => {
+                self.deliver(Request::Escalate(Escalation::ScopeDeadline))
+            }
             (Event::Requested(Request::Abandon(_)), Phase::Disconnected { .. }) => {
                 self.kill(Some(Reason::ConnectionClosed))
             }
@@ -197,19 +201,17 @@ impl StateMachine {
                 self.phase = Phase::Stopping { is_first_wait: true };
                 vec![Action::AskToStop(why)]
             }
-            Request::Stop(why) | Request::Abandon(why) => self.abandon(why),
-            Request::Escalate(after) => {
-                self.delivered.stop.iter_mut().for_each(|stop| stop.exceeded = after);
-                [Action::ReportEscalation(after)].into_iter().chain(self.kill(None)).collect()
+            Request::Stop(why) | Request::Abandon(why) => {
+                self.record_stop(why, false);
+                self.kill(None)
+            }
+            Request::Escalate(why) => {
+                if let (Some(stop), Escalation::Overdue(grace)) = (&mut self.delivered.stop, why) {
+                    stop.exceeded = Some(grace);
+                }
+                [Action::ReportEscalation(why)].into_iter().chain(self.kill(None)).collect()
             }
         }
-    }
-
-    fn abandon(&mut self, why: Reason) -> Vec<Action> {
-        // The reason of an earlier stop stays.
-        let why = self.delivered.stop.take().map_or(why, |stop| stop.why);
-        self.record_stop(why, false);
-        self.kill(None)
     }
 
     fn record_stop(&mut self, why: Reason, must_succeed: bool) {
@@ -226,13 +228,13 @@ impl StateMachine {
         match &mut self.phase {
             // Nothing resumes a suspended process after its test.
             Phase::Stopping { is_first_wait: true } if is_suspended && is_final_stop => {
-                self.enqueue(Request::Escalate(None))
+                self.enqueue(Request::Escalate(Escalation::Suspended))
             }
             Phase::Stopping { is_first_wait: first @ true } => {
                 *first = false;
                 vec![Action::Wait(self.rules.grace.saturating_sub(FIRST_CHECK))]
             }
-            Phase::Stopping { .. } => self.enqueue(Request::Escalate(Some(self.rules.grace))),
+            Phase::Stopping { .. } => self.enqueue(Request::Escalate(Escalation::Overdue(self.rules.grace))),
             Phase::Disconnected { is_first_wait: first @ true } if is_ending || self.rules.is_exit_slow => {
                 *first = false;
                 vec![Action::Wait(KILLED)]

@@ -1,14 +1,11 @@
 //! Asks a process to stop, as its option `shutdown` says.
 
-use std::time::Duration;
-
 use super::backtraces;
 use super::incarnation::Incarnation;
 use crate::api::options::{Shutdown, Signal};
 use crate::api::owner::PeerEvent;
-use crate::diag::caveat::{Caveat, Doubt};
+use crate::diag::caveat::{Caveat, Doubt, Escalation};
 use crate::protocol::wire::message::{self, ToPeer};
-use crate::util::timeouts::display;
 
 /// Returns whether the request could be sent.
 pub(super) async fn ask(peer: &Incarnation) -> bool {
@@ -32,11 +29,8 @@ pub(super) async fn ask(peer: &Incarnation) -> bool {
     }
 }
 
-/// Reports that the stop needs SIGKILL: after this time, or else because the process is suspended.
-pub(super) fn report_escalation(peer: &Incarnation, after: Option<Duration>) {
-    peer.console.note(&match after {
-        Some(grace) => format!("did not stop within {}: killed", display(grace)),
-        None => "did not run, because a signal such as SIGSTOP had stopped it: killed".to_owned(),
-    });
-    peer.event(PeerEvent::Caveat(Caveat::new(Doubt::Killed { node: peer.identity.name.to_string(), after })));
+/// Reports that the stop needs SIGKILL.
+pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
+    peer.console.note(&format!("{why}: killed"));
+    peer.event(PeerEvent::Caveat(Caveat::new(Doubt::Killed { node: peer.identity.name.to_string(), why })));
 }

@@ -134,6 +134,9 @@ impl Barriers {
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
+        // A node can pass the error on only as the result of a call.
+        let is_called = |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
+        let is_for_test = is_for_test && (who == Who::Origin || nodes.iter().any(is_called));
         let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
         let Arrival { id, name, members, timeout, answer } = arrival;
         if let Participants::Ranks { left: Some(broken), .. } = &*self.participants.lock()

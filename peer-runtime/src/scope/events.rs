@@ -37,7 +37,7 @@ impl PeerEvents for Scope {
             PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
             // The console of a program already shows its escalated stops and its power losses.
             PeerEvent::Caveat(_) => {}
-            PeerEvent::Crashed { at, is_trap: false, .. } if self.0.incidents.is_late(at) => {}
+            PeerEvent::Crashed { at, is_trap: false, .. } if self.0.incidents.is_late(name, at) => {}
             PeerEvent::Crashed { report, .. } => {
                 let Some(listener) = &self.0.listener else {
                     // The scope belongs to this program, so the program exits with the peer.
@@ -58,8 +58,9 @@ impl PeerEvents for Scope {
 
 impl Owner for Scope {
     fn errors_reach_test(&self) -> bool {
-        // A test may use the peers of its group.
-        observation::is_for_test(current::test().as_ref().unwrap_or(self).consumers())
+        // A test may use the peers and the histories of its groups.
+        let caller = current::test();
+        caller.as_ref().unwrap_or(self).and_outer().all(|scope| observation::is_for_test(scope.consumers()))
     }
 }
 

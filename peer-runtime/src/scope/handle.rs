@@ -349,13 +349,17 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        tokio::select! {
+        let since = Instant::now();
+        let ending = tokio::select! {
             biased;
             // A crash that has begun by now is not a consequence of this end.
-            _ = self.0.peers.ending() => {}
-            () = &mut too_late => too_late = Box::pin(std::future::ready(())),
-        }
-        self.0.incidents.end();
+            ending = self.0.peers.ending() => ending,
+            () = &mut too_late => {
+                too_late = Box::pin(std::future::ready(()));
+                Vec::new()
+            }
+        };
+        self.0.incidents.end(since, ending.iter().map(|peer| Arc::clone(&peer.identity.name)).collect());
         // The first reason counts.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));

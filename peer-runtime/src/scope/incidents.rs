@@ -1,5 +1,6 @@
 //! The unexpected exits of a scope's peers, and the panics that callers received.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -19,30 +20,41 @@ pub(crate) struct Incidents(Mutex<State>);
 struct State {
     /// The exits that no report has dealt with.
     exits: Vec<Arc<UnexpectedExit>>,
-    /// When the scope began to end. Peers that lose each other from then on may exit for that reason.
+    /// When the scope began to stop its peers.
     ended: Option<Instant>,
+    /// When its test had ended, and the peers that were ending by then. The others may exit because of that end.
+    late: Option<(Instant, Vec<Arc<str>>)>,
     /// The panics that a caller received as an error: the node and the location of each.
     received_panics: Vec<(String, String)>,
 }
 
+impl State {
+    fn is_late(&self, node: &str, at: Instant) -> bool {
+        self.late.as_ref().is_some_and(|(since, ending)| at > *since && !ending.iter().any(|name| **name == *node))
+    }
+}
+
 impl Incidents {
-    /// The scope begins to end.
-    pub(super) fn end(&self) {
-        self.0.lock().ended.get_or_insert_with(Instant::now);
+    /// The scope has been ending `since` this time. These peers had begun to end before.
+    pub(super) fn end(&self, since: Instant, ending: Vec<Arc<str>>) {
+        let mut state = self.0.lock();
+        state.ended.get_or_insert_with(Instant::now);
+        state.late.get_or_insert((since, ending));
     }
 
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
         // A test may crash its nodes thousands of times.
         if state.exits.len() == state.exits.capacity() {
-            state.exits.retain(|exit| exit.verdict(Instant::now(), None, Crashes::Fail) != Verdict::Expected);
+            let (now, is_moot) = (Instant::now(), |verdict| matches!(verdict, Verdict::Expected | Verdict::NoCrash));
+            state.exits.retain(|exit| exit.may_explain(now) || !is_moot(exit.verdict(false, Crashes::Fail)));
         }
         state.exits.push(exit);
     }
 
-    /// Whether the scope was ending already at this time.
-    pub(super) fn is_late(&self, at: Instant) -> bool {
-        self.0.lock().ended.is_some_and(|ended| at > ended)
+    /// Whether the scope was ending already when the peer `node` began to end, `at` this time.
+    pub(super) fn is_late(&self, node: &str, at: Instant) -> bool {
+        self.0.lock().is_late(node, at)
     }
 
     pub(super) fn panic_received(&self, node: &str, location: &str) {
@@ -72,8 +84,8 @@ impl Incidents {
 
     /// The exits that have this verdict now, oldest first. Peers without a policy of their own have `default`.
     pub(crate) fn judged(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
-        let (state, now) = (self.0.lock(), Instant::now());
-        let has_it = |exit: &&Arc<UnexpectedExit>| exit.verdict(now, state.ended, default) == verdict;
+        let state = self.0.lock();
+        let has_it = |exit: &&Arc<UnexpectedExit>| exit.verdict(state.is_late(&exit.node, exit.at), default) == verdict;
         let mut exits: Vec<_> = state.exits.iter().filter(has_it).cloned().collect();
         exits.sort_by_key(|exit| exit.at);
         exits
@@ -82,7 +94,8 @@ impl Incidents {
     /// Like [`judged`](Self::judged), for a caller that reports these exits. No later report repeats them.
     pub(crate) fn take(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
         let exits = self.judged(verdict, default);
-        self.forget(|exit| exits.iter().any(|taken| std::ptr::eq(&**taken, exit)));
+        let taken: HashSet<_> = exits.iter().map(Arc::as_ptr).collect();
+        self.forget(|exit| taken.contains(&std::ptr::from_ref(exit)));
         exits
     }
 

@@ -250,10 +250,12 @@ impl Teardown<'_> {
 
     /// Waits until the threads of the test and of abandoned hooks have ended. The scope ended at `since`.
     fn join(self, since: Instant) -> AttemptOutcome {
-        let Self { mut worker, mut outcome, abandoned, .. } = self;
+        let Self { test, mut worker, mut outcome, abandoned, .. } = self;
         outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
         // A crash just before the end of the scope counts, too.
-        outcome.problem = outcome.problem.or_else(|| worker.take_crash().map(Problem::Crashed));
+        if outcome.problem.is_none() || passes(test, outcome.problem.as_ref()) {
+            outcome.problem = worker.take_crash().map(Problem::Crashed).or(outcome.problem);
+        }
         for (hook, mut worker) in abandoned {
             outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
         }
@@ -264,7 +266,7 @@ impl Teardown<'_> {
 /// Fails a test whose network has lost its switch. Adds the caveats of the network to a test that passes.
 fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     match scope.network().report(false) {
-        Ok(_) if outcome.has_network_report || !passes(test, outcome.problem.as_ref()) => {}
+        Ok(_) if !passes(test, outcome.problem.as_ref()) => {}
         Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(scope.caveats().raise(doubt))),
         Err(error) => {
             let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
@@ -333,7 +335,7 @@ fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
         panics.retain(|panic| !own.iter().any(|peer| peer.ended_by_itself(&panic.node, panic.at)));
         for panic in panics.iter().take(PANICS) {
             outcome.comments.push(panic.to_string());
-            sink.note(&test.path(), Note::Problem(panic.to_string()));
+            sink.note(&test.path(), Note::Caveat(panic.to_string()));
         }
     }
 }

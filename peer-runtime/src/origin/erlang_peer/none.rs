@@ -34,8 +34,8 @@ impl ErlangPeer {
 
     pub(super) fn end_input(&self) {}
 
-    pub(super) fn dumps(&self) -> bool {
-        false
+    pub(super) fn dump(&self) -> Option<&std::path::Path> {
+        None
     }
 
     pub(super) fn slogan(&self) -> Option<String> {

@@ -113,7 +113,7 @@ fn a_stop_that_takes_too_long_escalates() {
         assert_eq!(machine.handle(Event::LinkLost), []);
         assert_eq!(machine.handle(WAITED), [Action::Wait(GRACE - FIRST_CHECK)]);
         assert_eq!(machine.handle(WAITED), [Action::Examine]);
-        assert_eq!(machine.handle(HEALTHY)[..2], [Action::ReportEscalation(Some(GRACE)), Action::Kill]);
+        assert_eq!(machine.handle(HEALTHY)[..2], [Action::ReportEscalation(Escalation::Overdue(GRACE)), Action::Kill]);
         let ending = machine.end(SIGKILL);
         assert_eq!((ending.reason(), ending.cause()), (&why, cause));
     }
@@ -134,7 +134,15 @@ fn only_the_last_stop_gives_up_on_a_suspended_process() {
     assert_eq!(StateMachine::stopping(Reason::Stopped).handle(suspended()), [Action::Wait(GRACE - FIRST_CHECK)]);
     let mut machine = StateMachine::stopping(Reason::ScopeEnded);
     machine.handle(suspended());
-    assert_eq!(machine.handle(HEALTHY)[0], Action::ReportEscalation(None));
+    assert_eq!(machine.handle(HEALTHY)[0], Action::ReportEscalation(Escalation::Suspended));
+}
+
+#[test]
+fn a_stop_that_its_scope_cuts_short_escalates() {
+    let mut machine = StateMachine::stopping(Reason::Stopped);
+    let actions = machine.handle(Event::Requested(Request::Abandon(Reason::ScopeEnded)));
+    assert_eq!(actions[..2], [Action::ReportEscalation(Escalation::ScopeDeadline), Action::Kill]);
+    assert_eq!(machine.end(SIGKILL).cause(), Cause::FailedStop);
 }
 
 #[test]
