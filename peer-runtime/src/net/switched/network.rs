@@ -31,9 +31,12 @@ use crate::util::setting;
 /// How long a switch may take to answer.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// The latest network of each subnet, with its number. An entry outlasts its network, so that a client that reconnects
-/// gets an error and sends nothing to the machine's own network.
-static NETWORKS: Mutex<BTreeMap<Subnet, (u32, Weak<Network>)>> = Mutex::new(BTreeMap::new());
+/// The latest network of each subnet.
+static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::new());
+
+/// The number of the latest network of each subnet, or 0. It outlasts the network, so that a client that reconnects gets
+/// an error and sends nothing to the machine's own network. A signal handler may read it.
+static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 
 #[derive(Debug)]
 pub(super) struct Network {
@@ -85,17 +88,18 @@ impl Network {
         socket.set_read_timeout(Some(ANSWER))?;
         let mut networks = NETWORKS.lock();
         let ids = (0..=u8::MAX).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
-        let is_free = |setup: &Setup| networks.get(&setup.subnet).is_none_or(|(_, it)| it.strong_count() == 0);
+        let is_free = |setup: &Setup| networks.get(&setup.subnet).is_none_or(|it| it.strong_count() == 0);
         let setup = ids.map(|id| Setup { id, subnet: Subnet(id as u8), seed }).find(is_free);
         let setup = setup.ok_or_else(|| io::Error::other("this process has 256 networks: run fewer tests at once"))?;
         let network = Arc::new(Self { setup, switch, socket: Mutex::new(socket), addresses: Mutex::default() });
-        networks.insert(setup.subnet, (setup.id, Arc::downgrade(&network)));
+        networks.insert(setup.subnet, Arc::downgrade(&network));
+        MARKS[usize::from(setup.subnet.0)].store(setup.id, Ordering::Release);
         Ok(network)
     }
 
     /// The network of an endpoint, unless it has ended.
     pub(super) fn of(endpoint: Endpoint) -> Option<Arc<Self>> {
-        let network = NETWORKS.lock().get(&Subnet::of(endpoint.ip)?)?.1.upgrade();
+        let network = NETWORKS.lock().get(&Subnet::of(endpoint.ip)?)?.upgrade();
         network.filter(|network| network.setup.id == endpoint.network)
     }
 
@@ -159,7 +163,7 @@ impl Network {
 
     /// Kills the switch. The keeper reaps it.
     pub(super) fn end(&self) {
-        NETWORKS.lock().insert(self.setup.subnet, (self.setup.id, Weak::new()));
+        NETWORKS.lock().insert(self.setup.subnet, Weak::new());
         self.switch.kill();
     }
 }
@@ -182,7 +186,7 @@ async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnO
 
 fn mark_of(ip: Ipv4Addr) -> Option<u32> {
     let subnet = Subnet::of(ip)?;
-    NETWORKS.lock().get(&subnet).map(|(id, _)| *id)
+    Some(MARKS[usize::from(subnet.0)].load(Ordering::Acquire)).filter(|mark| *mark != 0)
 }
 
 fn client_socket(ip: Ipv4Addr, arguments: [i32; 3]) -> io::Result<OwnedFd> {

@@ -1,5 +1,6 @@
 //! The kernel's part of a test network: namespaces, virtual cables, and sockets that move into them.
 
+mod destination;
 mod fabric;
 mod move_socket;
 mod netlink;

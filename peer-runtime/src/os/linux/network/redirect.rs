@@ -3,9 +3,8 @@
 //! The address alone decides, so any number of tests can share a thread. A seccomp filter reports the calls of a test's
 //! threads and child processes. Older threads cannot get that filter, so `wrappers` reports their calls.
 
-use std::ffi::{c_int, c_void};
-use std::mem::offset_of;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::ffi::c_int;
+use std::net::Ipv4Addr;
 use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
 use std::sync::{OnceLock, mpsc};
 use std::{fs, io};
@@ -14,11 +13,11 @@ use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags};
 use socket2::{Domain, SockRef, Socket, Type};
 
-use super::{move_socket, refusal};
+use super::{destination, move_socket, refusal};
 use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
 use crate::util::threads;
 
-/// The mark of the sockets in the network that has this address, if one has it.
+/// The mark of the sockets in the network that has this address, if one has it. It must not allocate or take a lock.
 type MarkOf = fn(Ipv4Addr) -> Option<u32>;
 /// Creates a socket in the network of this address, from the arguments of `socket(2)`.
 type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
@@ -31,8 +30,6 @@ struct Router {
 }
 
 static ROUTER: OnceLock<Router> = OnceLock::new();
-
-const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_in6>();
 
 /// Redirects the functions of the C library on all threads of this process.
 pub(crate) fn redirect_process(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
@@ -62,7 +59,9 @@ fn probe() -> RawFd {
 
 fn serve(listener: &Listener) {
     while let Ok(Some(call)) = listener.next() {
-        let answer = match destination(&call).and_then(Route::to) {
+        let read = |at, bytes: &mut [u8]| destination::read_thread(call.tid, at, bytes);
+        let ip = call.call.and_then(|number| destination::of(number, call.args, read));
+        let answer = match ip.and_then(Route::to) {
             Some(route) => match route.take(listener, &call) {
                 Ok(()) => Answer::Continue,
                 Err(error) => Answer::Error(errno(&error)),
@@ -137,45 +136,18 @@ fn field(path: &str, name: &str, radix: u32) -> io::Result<i32> {
     fs::read_to_string(path)?.lines().find_map(number).ok_or_else(|| Errno::SRCH.into())
 }
 
-/// The IPv4 address among the arguments of a call.
-fn destination(call: &Notification) -> Option<Ipv4Addr> {
-    let (at, length) = match call.call? {
-        libc::SYS_connect | libc::SYS_bind => (call.args[1], call.args[2] as u32),
-        libc::SYS_sendto => (call.args[4], call.args[5] as u32),
-        _ => {
-            let header = memory(call.tid, call.args[1], size_of::<libc::msghdr>())?;
-            let length = header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?;
-            (u64::from_ne_bytes(*header.first_chunk()?), u32::from_ne_bytes(*length))
-        }
-    };
-    ip_of(&memory(call.tid, at, LONGEST_ADDRESS.min(length as usize))?)
-}
-
-fn memory(tid: u32, at: u64, length: usize) -> Option<Vec<u8>> {
-    let mut bytes = vec![0; length];
-    let here = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: length };
-    let there = libc::iovec { iov_base: at as *mut c_void, iov_len: length };
-    // SAFETY: the kernel writes at most `length` bytes here, and checks the other address.
-    let read = unsafe { libc::process_vm_readv(tid as libc::pid_t, &raw const here, 1, &raw const there, 1, 0) };
-    (usize::try_from(read) == Ok(length)).then_some(bytes)
-}
-
-/// Reads a `sockaddr`.
-fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
-    let (v4, v6) = (offset_of!(libc::sockaddr_in, sin_addr), offset_of!(libc::sockaddr_in6, sin6_addr));
-    match u16::from_ne_bytes(*address.first_chunk()?).into() {
-        libc::AF_INET => Some(Ipv4Addr::from(*address.get(v4..)?.first_chunk::<4>()?)),
-        libc::AF_INET6 => Ipv6Addr::from(*address.get(v6..)?.first_chunk::<16>()?).to_ipv4_mapped(),
-        _ => None,
-    }
-}
-
-/// Moves the socket `fd` of this thread, if the `sockaddr` is in a network.
+/// Whether this process has had a network.
 #[cfg(not(test))]
-pub(super) fn before_call(fd: RawFd, address: &[u8]) -> Result<(), Errno> {
+pub(super) fn is_active() -> bool {
+    ROUTER.get().is_some()
+}
+
+/// Moves the socket `fd` of this thread, if the address is in a network.
+#[cfg(not(test))]
+pub(super) fn before_call(fd: RawFd, ip: Ipv4Addr) -> Result<(), Errno> {
     /// Two threads may send the first datagram of one socket.
     static MOVING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
-    let Some(route) = ip_of(address).and_then(Route::to) else { return Ok(()) };
+    let Some(route) = Route::to(ip) else { return Ok(()) };
     let _moving = MOVING.lock();
     route.take_own(fd).map_err(|error| errno(&error))
 }

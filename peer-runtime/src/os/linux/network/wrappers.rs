@@ -1,59 +1,76 @@
-//! Takes the place of the C library's functions that give a socket an address. In a process without a network, each
-//! only calls the original.
+//! Takes the place of the C library's functions that give a socket an address.
+//!
+//! Until the process has a network, each only calls the original. After that it first reads the address. For an address
+//! outside the networks it neither allocates nor takes a lock, so it stays safe in a signal handler and after `fork`.
 
-use std::ffi::{c_int, c_uint, c_void};
+use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use libc::{mmsghdr, msghdr, socklen_t};
+use libc::{mmsghdr, msghdr, sockaddr, socklen_t};
 
-use super::redirect;
+use super::{destination, redirect};
 
 macro_rules! wrap {
-    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty, $call:ident, $address:expr) => {
-        /// # Safety
-        /// That of the C library's function.
-        #[unsafe(no_mangle)]
-        unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
-            type Original = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
-            static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
-            // SAFETY: the caller passes a valid address or null. `dlsym` returns a function of this type, or null in a
-            // static executable.
-            unsafe {
-                let address: Option<(*mut c_void, socklen_t)> = $address;
-                if let Some((address, length)) = address.filter(|(address, _)| !address.is_null())
-                    && let Err(errno) =
-                        redirect::before_call(fd, std::slice::from_raw_parts(address.cast(), length as usize))
-                {
-                    *libc::__errno_location() = errno.raw_os_error();
-                    return -1;
-                }
-                if ORIGINAL.load(Ordering::Relaxed).is_null() {
-                    let name = concat!(stringify!($name), "\0");
-                    ORIGINAL.store(libc::dlsym(libc::RTLD_NEXT, name.as_ptr().cast()), Ordering::Relaxed);
-                }
-                match std::mem::transmute::<*mut c_void, Original>(ORIGINAL.load(Ordering::Relaxed)) {
-                    Some(original) => original(fd, $($argument),*),
-                    None => libc::syscall(libc::$call, fd, $($argument),*) as $result,
+    ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty = $call:ident;)*) => {
+        /// The C library's functions. Each is null in a static executable, and until [`find_originals`] has run.
+        struct Originals {
+            $($name: AtomicPtr<c_void>,)*
+        }
+
+        static ORIGINALS: Originals = Originals { $($name: AtomicPtr::new(std::ptr::null_mut()),)* };
+
+        extern "C" fn find_originals() {$(
+            // SAFETY: the name is a C string.
+            let original = unsafe { libc::dlsym(libc::RTLD_NEXT, concat!(stringify!($name), "\0").as_ptr().cast()) };
+            ORIGINALS.$name.store(original, Ordering::Relaxed);
+        )*}
+
+        $(
+            /// # Safety
+            /// That of the C library's function.
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
+                type Original = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
+                // SAFETY: the arguments are those of this call, and `dlsym` has returned a function of this type.
+                unsafe {
+                    if redirect::is_active() && !prepare(libc::$call, &[fd as u64, $($argument as u64),*]) {
+                        return -1;
+                    }
+                    match std::mem::transmute::<*mut c_void, Original>(ORIGINALS.$name.load(Ordering::Relaxed)) {
+                        Some(original) => original(fd, $($argument),*),
+                        None => libc::syscall(libc::$call, fd, $($argument),*) as $result,
+                    }
                 }
             }
-        }
+        )*
     };
 }
 
-wrap!(connect(to: *mut c_void, length: socklen_t) -> c_int, SYS_connect, Some((to, length)));
-wrap!(bind(to: *mut c_void, length: socklen_t) -> c_int, SYS_bind, Some((to, length)));
-wrap!(
-    sendto(data: *const c_void, size: usize, flags: c_int, to: *mut c_void, length: socklen_t) -> isize,
-    SYS_sendto,
-    Some((to, length))
-);
-wrap!(
-    sendmsg(message: *const msghdr, flags: c_int) -> isize,
-    SYS_sendmsg,
-    message.as_ref().map(|message| (message.msg_name, message.msg_namelen))
-);
-wrap!(
-    sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int,
-    SYS_sendmmsg,
-    (count > 0).then(|| ((*messages).msg_hdr.msg_name, (*messages).msg_hdr.msg_namelen))
-);
+wrap! {
+    connect(to: *const sockaddr, length: socklen_t) -> c_int = SYS_connect;
+    bind(to: *const sockaddr, length: socklen_t) -> c_int = SYS_bind;
+    sendto(data: *const c_void, size: usize, flags: c_int, to: *const sockaddr, length: socklen_t) -> isize = SYS_sendto;
+    sendmsg(message: *const msghdr, flags: c_int) -> isize = SYS_sendmsg;
+    sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
+}
+
+/// Runs before the hook of `before_main`, from which a node never returns.
+#[used]
+#[unsafe(link_section = ".init_array.00199")]
+static FIND_ORIGINALS: extern "C" fn() = find_originals;
+
+/// Moves the socket of a call if its address is in a network. Returns whether the call goes on, and sets `errno` if not.
+///
+/// # Safety
+/// No other thread may unmap or write what the arguments point to.
+unsafe fn prepare(call: c_long, given: &[u64]) -> bool {
+    let args = std::array::from_fn(|at| given.get(at).copied().unwrap_or(0));
+    // SAFETY: `errno` belongs to this thread, and the caller keeps the memory as it is.
+    unsafe {
+        let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| destination::read_own(at, bytes));
+        let before = *errno;
+        let moved = destination::of(call, args, read).map_or(Ok(()), |ip| redirect::before_call(args[0] as c_int, ip));
+        *errno = moved.map_or_else(|error| error.raw_os_error(), |()| before);
+        moved.is_ok()
+    }
+}
