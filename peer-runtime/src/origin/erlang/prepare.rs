@@ -7,6 +7,7 @@ use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
+use crate::process::launch::erlang::{Origin, Start};
 use crate::protocol::link::tcp::Listener;
 use crate::util::mutex::Mutex;
 
@@ -43,27 +44,25 @@ pub(in crate::origin) async fn prepare(
     };
     let is_none_nil = erlang.is_none_nil;
     if !is_here {
-        if is_distributed {
-            setup::name_elsewhere(request, name, options);
-        }
+        let name = is_distributed.then(|| setup::name_elsewhere(name, options));
+        *request = Start { name, ..Start::default() }.request(request);
         return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
     }
     let directory = launch_spec.owner.make_dir(name)?;
     // That of an earlier process stays.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
     let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();
-    launch::erlang::dump_to(request, &dump);
-    if let Some(listener) = listener {
-        launch::erlang::dial(request, &listener.addresses);
-    }
-    if let Some((_, process)) = &control {
-        launch::erlang::add_flags(request, ["-origin", &distribution::origin(process.pid())]);
-    }
+    let origin = match &control {
+        Some((_, process)) => Some(Origin::Process(distribution::origin(process.pid()))),
+        None => listener.map(|listener| Origin::Tcp(listener.addresses.clone())),
+    };
+    let start = Start { dump: Some(dump.clone()), origin, ..Start::default() };
     let invalid = |problem| Error::option("erlang", erlang, problem);
-    let mut setup = setup::Setup { name, options, directory: &directory, request };
+    let mut setup = setup::Setup { name, options, directory: &directory, base: request, start };
     let booted = setup.add_code(erlang).await.map_err(invalid)?;
     if let Some(member) = member {
         setup.join(&member).await.map_err(invalid)?;
     }
+    *request = setup.start.request(request);
     Ok(ErlangPeer { dump: Some(dump), booted, is_none_nil, control: Mutex::new(control), ..ErlangPeer::default() })
 }

@@ -1,16 +1,16 @@
-//! What an Erlang node needs before each start: its code, the configuration of its release, its name and its cookie.
+//! Gathers what an Erlang node needs before each start: its code, the configuration of its release, its name and its cookie.
 
-use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::tools;
-use crate::api::options::{EnvValue, Erlang, StartOptions};
-use crate::distribution::{self, Member, flags};
+use crate::api::options::{Erlang, StartOptions};
+use crate::distribution::flags::{self, Flag};
+use crate::distribution::{self, Member};
 use crate::process::client::SpawnRequest;
-use crate::process::launch::erlang::{self as launch, Release, add_flags, set_defaults, variable};
+use crate::process::launch::erlang::{self as launch, Cluster, Name, Release, Start, variable};
 use crate::term::Atom;
 use crate::util::name;
 
@@ -20,13 +20,11 @@ pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {
 }
 
 /// Names a node on another machine, as OTP's `peer` does.
-pub(super) fn name_elsewhere(request: &mut SpawnRequest, name: &str, options: &StartOptions) {
-    let flag = if has_long_name(options) == Some(true) { "-name" } else { "-sname" };
-    let name = options.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}"));
-    add_flags(request, [flag, &name]);
-    let is_given = request.args.iter().any(|arg| arg == "inet_dist_use_interface");
-    if !is_given && matches!(options.host.as_deref(), Some("localhost" | "127.0.0.1")) {
-        add_flags(request, ["-kernel", "inet_dist_use_interface", "loopback"]);
+pub(super) fn name_elsewhere(name: &str, options: &StartOptions) -> Name {
+    Name {
+        text: options.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
+        is_long: has_long_name(options) == Some(true),
+        needs_loopback_flag: matches!(options.host.as_deref(), Some("localhost" | "127.0.0.1")),
     }
 }
 
@@ -36,62 +34,64 @@ pub(super) struct Setup<'a> {
     pub(super) options: &'a StartOptions,
     /// For its files.
     pub(super) directory: &'a Path,
-    pub(super) request: &'a mut SpawnRequest,
+    /// The request that the options result in.
+    pub(super) base: &'a SpawnRequest,
+    /// The facts that are known so far.
+    pub(super) start: Start,
 }
 
 impl Setup<'_> {
     /// Adds Elixir or the release. Returns the applications that the boot starts.
     pub(super) async fn add_code(&mut self, erlang: &Erlang) -> Result<Vec<Atom>, String> {
-        if self.request.program == Path::new("erl")
-            && let Some(erl) = tools::erl_behind_shim(self.options).await?
-        {
-            self.request.program = erl;
+        if self.base.program == Path::new("erl") {
+            self.start.erl = tools::erl_behind_shim(self.options).await?;
         }
         if let Some(release) = launch::release(erlang, self.options)? {
             self.configure(&release).await?;
             return Ok(release.applications());
         }
         if erlang.is_elixir {
-            for library in tools::elixir_libraries(self.options).await? {
-                add_flags(self.request, [OsStr::new("-pa"), library.as_ref()]);
-            }
+            self.start.libraries = tools::elixir_libraries(self.options).await?;
         }
         Ok(Vec::new())
     }
 
     async fn configure(&mut self, release: &Release) -> Result<(), String> {
-        set_defaults(&mut self.request.env, release.variables(self.name, self.directory));
-        let (script, mut script_flags) = (release.file("env.sh"), Vec::new());
-        let exported = if script.exists() { tools::exported(&script, self.request).await? } else { Vec::new() };
-        for (name, value) in exported {
+        self.start.release.defaults = release.variables(self.name, self.directory).into();
+        let script = release.file("env.sh");
+        let script_flags = if script.exists() { self.source(&script).await? } else { Vec::new() };
+        let SpawnRequest { program, env, .. } = self.start.request(self.base);
+        let given = launch::given_flags(&self.base.args, &self.options.env);
+        let vm_args = release.vm_args(script_flags, &given, &env)?;
+        self.start.release.vm_args = Some(self.write("peer_vm.args", vm_args.as_bytes())?);
+        // A copy, since Elixir may write the result of `config/runtime.exs` into it.
+        self.start.release.config = release.config(&env)?.map(|text| self.write("sys.config", &text)).transpose()?;
+        let erl = if self.options.exec.is_some() { "erl".as_ref() } else { &*program };
+        let is_included = release.erl.as_deref() == Some(erl);
+        self.start.release.system_libraries = tools::root(erl, self.options)
+            .map(|root| if is_included { root.with_file_name("lib") } else { root.join("lib") });
+        Ok(())
+    }
+
+    /// Runs the `env.sh` of a release, and keeps its variables. Returns the flags that it sets.
+    async fn source(&mut self, script: &Path) -> Result<Vec<Flag>, String> {
+        let mut script_flags = Vec::new();
+        for (name, value) in tools::exported(script, &self.start.request(self.base)).await? {
             if self.has_variable(&name) || launch::REPLACED_KEYS.contains(&&*name) {
                 continue;
             }
             if flags::VARIABLES.contains(&&*name) {
                 script_flags.extend(flags::parse(&value.to_string_lossy(), &name)?);
             } else {
-                self.set(&name, value);
+                self.start.release.exported.push((name, value));
             }
         }
         // The script `elixir` reads this one, and `erl` does not.
         const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
-        if let Some(value) = variable(&self.request.env, ELIXIR).filter(|_| script.exists()) {
+        if let Some(value) = variable(&self.start.request(self.base).env, ELIXIR) {
             script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
         }
-        let given = launch::given_flags(&self.request.args, &self.options.env);
-        let vm_args = release.vm_args(script_flags, &given, &self.request.env)?;
-        self.add_file("-args_file", "peer_vm.args", vm_args.as_bytes())?;
-        if let Some(config) = release.config(&self.request.env)? {
-            // A copy, since Elixir may write the result of `config/runtime.exs` into it.
-            self.add_file("-config", "sys.config", &config)?;
-            self.set("RELEASE_SYS_CONFIG", self.directory.join("sys"));
-        }
-        let erl = if self.options.exec.is_some() { "erl".as_ref() } else { &*self.request.program };
-        if let Some(root) = tools::root(erl, self.options) {
-            let root = if release.erl.as_deref() == Some(erl) { root.with_file_name("lib") } else { root.join("lib") };
-            add_flags(self.request, [OsStr::new("-boot_var"), "SYSTEM_LIB_DIR".as_ref(), root.as_ref()]);
-        }
-        Ok(())
+        Ok(script_flags)
     }
 
     /// Makes the node a part of the cluster of `member`.
@@ -106,21 +106,16 @@ impl Setup<'_> {
             ));
         }
         let host = self.options.host.as_deref().unwrap_or(of_cluster);
-        if let Some(IpAddr::V4(ip)) = self.address(host, member).await? {
-            // In the first file, so that all configuration of the user overrides it.
-            let config =
-                format!("[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n", ip.to_string().replace('.', ","));
-            self.add_file("-config", "peer_interface.config", config.as_bytes())?;
-        }
-        let full_name = format!("{}@{host}", self.name);
-        add_flags(self.request, [if is_long { "-name" } else { "-sname" }, &full_name, "-start_epmd", "false"]);
-        self.set("ERL_EPMD_PORT", member.epmd_port().to_string());
-        // Other users can read a command line. `erl` looks for the cookie in the home that it has before `-env`.
-        write_private(&self.directory.join(".erlang.cookie"), member.cookie().as_bytes())?;
-        if let Some(home) = variable(&self.options.env, "HOME").filter(|_| self.has_variable("HOME")) {
-            add_flags(self.request, ["-env".into(), "HOME".into(), home]);
-        }
-        self.set("HOME", self.directory);
+        let interface = match self.address(host, member).await? {
+            Some(IpAddr::V4(ip)) => Some(self.write("peer_interface.config", launch::interface_config(ip).as_bytes())?),
+            _ => None,
+        };
+        // Other users can read a command line.
+        self.write(".erlang.cookie", member.cookie().as_bytes())?;
+        let home = variable(&self.options.env, "HOME").filter(|_| self.has_variable("HOME"));
+        let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
+        self.start.name = Some(Name { text: format!("{}@{host}", self.name), is_long, needs_loopback_flag: false });
+        self.start.cluster = Some(Cluster { epmd_port, interface, cookie_home, home });
         Ok(())
     }
 
@@ -134,7 +129,7 @@ impl Setup<'_> {
                 "`env` sets ERL_EPMD_PORT: use `.cluster(&node)` with `erlang::node().epmd_port(..)`".to_owned()
             );
         }
-        let cookies = launch::given_flags(&self.request.args, env).into_iter().filter(|flag| flag.name == "-setcookie");
+        let cookies = launch::given_flags(&self.base.args, env).into_iter().filter(|flag| flag.name == "-setcookie");
         if cookies.into_iter().any(|flag| matches!(&flag.values[..], [cookie] if cookie != member.cookie())) {
             let sources = flags::VARIABLES.join(", ");
             return Err(format!(
@@ -165,15 +160,10 @@ impl Setup<'_> {
         self.options.env.iter().any(|(given, _)| given == name)
     }
 
-    fn set(&mut self, name: &str, value: impl AsRef<OsStr>) {
-        self.request.env.push((name.into(), EnvValue::Set(value.as_ref().to_owned())));
-    }
-
-    /// Writes a file, and passes its path with a flag.
-    fn add_file(&mut self, flag: &str, name: &str, content: &[u8]) -> Result<(), String> {
+    /// Writes a file of the node, and returns its path.
+    fn write(&self, name: &str, content: &[u8]) -> Result<PathBuf, String> {
         let path = self.directory.join(name);
-        add_flags(self.request, [OsStr::new(flag), path.as_ref()]);
-        write_private(&path, content)
+        write_private(&path, content).map(|()| path)
     }
 }
 

@@ -1,8 +1,7 @@
-//! The command line of a node of Erlang.
+//! The command line of an Erlang node. [`request`] builds the part that the options determine, once. [`Start`] adds the
+//! facts of each start.
 
-use std::ffi::{OsStr, OsString};
-use std::net::SocketAddr;
-use std::os::unix::ffi::OsStrExt;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::program::program_of;
@@ -13,10 +12,14 @@ use crate::distribution::flags::{self, Flag};
 use crate::process::client::{Output, SpawnRequest};
 
 mod release;
+mod shell;
+mod start;
 mod variables;
 
 pub(crate) use release::{REPLACED_KEYS, Release};
-pub(crate) use variables::{set_defaults, variable};
+use shell::quoted;
+pub(crate) use start::{Cluster, Name, Origin, Start, interface_config};
+pub(crate) use variables::variable;
 
 /// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
 /// busy machine. The last flag keeps `~/.erlang` out of the test.
@@ -30,7 +33,7 @@ const DEFAULTS: [[&str; 2]; 7] = [
     ["-boot", "no_dot_erlang"],
 ];
 
-/// The process to spawn. The origin completes it before each start.
+/// The process to spawn, without the facts of a [`Start`].
 pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
     let command = verify(erlang, options).and_then(|()| command(erlang, options));
     let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
@@ -56,11 +59,6 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
     Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
-}
-
-/// One word for a shell. The spawn refuses a NUL byte.
-fn quoted(word: &OsStr) -> OsString {
-    shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
 }
 
 /// The program such as `ssh` that starts the node on another machine.
@@ -101,7 +99,7 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
 /// The program, and its arguments before those of the option `args`. Of two emulator flags, the later one counts.
 fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
     let release = release(erlang, options)?;
-    let mut args: Vec<OsString> = ["-noshell", "-user", "peer"].map(Into::into).into();
+    let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
     if options.connection != Connection::StandardIo {
         // Without it, newer releases read and print on their own standard I/O.
         args.push("-peer_detached".into());
@@ -149,34 +147,4 @@ pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Ve
             .extend(flags::parse(&variable(env, name).unwrap_or_default().to_string_lossy(), name).unwrap_or_default());
     }
     flags::expand(given.clone()).unwrap_or(given)
-}
-
-/// Makes the node connect to its origin by TCP.
-pub(crate) fn dial(request: &mut SpawnRequest, addresses: &[SocketAddr]) {
-    let Some(first) = addresses.first() else { return };
-    let ips: Vec<_> = addresses.iter().map(|address| address.ip().to_string()).collect();
-    add_flags(request, ["-origin", &ips.join(","), &first.port().to_string()]);
-}
-
-/// Adds flags behind `-user peer`: before those of earlier calls and of the user.
-pub(crate) fn add_flags(request: &mut SpawnRequest, flags: impl IntoIterator<Item: Into<OsString>>) {
-    const JOINED: &str = "-user peer";
-    let (args, flags) = (&mut request.args, flags.into_iter().map(Into::<OsString>::into));
-    if let Some(at) = args.windows(2).position(|pair| pair == ["-user", "peer"]) {
-        args.splice(at + 2..at + 2, flags);
-    } else if let Some(line) = args.iter_mut().find(|arg| arg.to_string_lossy().contains(JOINED)) {
-        // `post_process_args` has joined the arguments for a shell.
-        let quoted = flags.map(|flag| format!(" {}", quoted(&flag).display()));
-        *line = line.to_string_lossy().replacen(JOINED, &format!("{JOINED}{}", quoted.collect::<String>()), 1).into();
-    } else {
-        args.extend(flags);
-    }
-}
-
-/// Sets the file of the crash dump, unless the user has.
-pub(crate) fn dump_to(request: &mut SpawnRequest, file: &Path) {
-    const DUMP: &str = "ERL_CRASH_DUMP";
-    if !request.env.iter().any(|(name, _)| name == DUMP) {
-        request.env.push((DUMP.into(), EnvValue::Set(file.into())));
-    }
 }

@@ -12,11 +12,3 @@ pub(crate) fn variable(changes: &[(OsString, EnvValue)], name: &str) -> Option<O
         None => std::env::var_os(name),
     }
 }
-
-/// Sets variables, unless `changes` already has them.
-pub(crate) fn set_defaults(
-    changes: &mut Vec<(OsString, EnvValue)>,
-    variables: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
-) {
-    changes.splice(0..0, variables.into_iter().map(|(name, value)| (name.into(), EnvValue::Set(value.into()))));
-}
