@@ -1,7 +1,10 @@
 //! What the feature `stacks` adds.
 
 mod actor;
+mod budget;
+mod copies;
 mod evidence;
+mod exchange;
 #[cfg(fuzzing)]
 pub(crate) mod garbage;
 mod graph;

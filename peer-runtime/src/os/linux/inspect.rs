@@ -14,5 +14,5 @@ pub(crate) use own_stack::{copy_own_stack, copy_stack, thread_id};
 pub(crate) use process::Inspected;
 pub(crate) use ptrace::TracedThread;
 pub(crate) use registers::Registers;
-pub(crate) use tcp_info::{connection_ports, tcp_silence};
+pub(crate) use tcp_info::{Flow, TcpCounters, connection_ports, tcp_counters};
 pub(crate) use trace::{Stop, StopCause};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::actor::{Actor, Holding, Progress, WaitKind};
+use super::copies::Earlier;
 use super::graph::Graph;
 use super::memory::Memory;
 use super::module;
@@ -13,7 +14,6 @@ use super::sample::Sample;
 use super::sockets::{self, Client};
 use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
-use super::unanswered::Earlier;
 use crate::util::timeouts::{self, Deadline};
 
 /// How many tasks with the same frames are watched. The others count as the last of these.
@@ -216,9 +216,9 @@ impl Inspection {
     /// Adds the tasks of earlier copies, if handlers that hung then have ended since.
     fn add_cancelled(&mut self, tasks: &Tasks<'_>, earlier: &Earlier, budget: Duration) {
         let Earlier::Twice(copies) = earlier else {
-            if let Earlier::TooLarge = earlier {
+            if let Earlier::NoRoom = earlier {
                 self.note(
-                    "async tasks are missing if the server has cancelled a request: its heap was too large for a copy",
+                    "async tasks are missing if the server has cancelled a request: there was no room for a copy of its heap",
                 );
             }
             return;

@@ -4,7 +4,9 @@ use std::fs::File;
 use std::io;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 
+use super::budget::Chunk;
 use crate::os::Inspected;
 
 /// The bytes of one read: of a value and what follows it, and of a heap.
@@ -17,7 +19,7 @@ pub(super) struct Memory {
     pid: u32,
     file: File,
     /// The heaps and stacks at an earlier time, in the order of their addresses. Empty for the present.
-    copy: Vec<(u64, Vec<u8>)>,
+    copy: Vec<(u64, Arc<Chunk>)>,
 }
 
 impl Memory {
@@ -25,14 +27,25 @@ impl Memory {
         Ok(Self { pid, file: Inspected(pid).memory()?, copy: Vec::new() })
     }
 
-    /// Copies the heaps and stacks, if they have at most `limit` bytes.
-    pub(super) fn copied(self, limit: u64) -> Option<Self> {
-        if self.heaps().iter().map(|(used, _)| used).sum::<u64>() > limit {
-            return None;
-        }
-        let mut copy = Vec::new();
+    /// How many bytes its heaps and stacks use.
+    pub(super) fn size(&self) -> u64 {
+        self.heaps().iter().map(|(used, _)| used).sum()
+    }
+
+    /// Copies the heaps and stacks, if all copies then have at most `ceiling` bytes. What is the same in an `earlier` copy
+    /// is shared with it.
+    pub(super) fn copied(self, ceiling: u64, earlier: Option<&Self>) -> Option<Self> {
+        let (mut copy, earlier) = (Vec::new(), earlier.map_or(&[][..], |earlier| &earlier.copy));
         let scanned = self.scan(&mut |start, bytes| {
-            copy.extend((!bytes.is_empty()).then(|| (start, bytes.to_vec())));
+            if bytes.is_empty() {
+                return ControlFlow::Continue(());
+            }
+            let old = earlier.binary_search_by_key(&start, |(start, _)| *start).ok().map(|at| &earlier[at].1);
+            let same = old.filter(|old| old.bytes() == bytes).cloned();
+            let Some(chunk) = same.or_else(|| Chunk::of(bytes, ceiling).map(Arc::new)) else {
+                return ControlFlow::Break(());
+            };
+            copy.push((start, chunk));
             ControlFlow::Continue(())
         });
         copy.sort_by_key(|(start, _)| *start);
@@ -45,13 +58,13 @@ impl Memory {
         let mut bytes = vec![0; offset + garbage.len() + BLOCK];
         let _ = self.file.read_at(&mut bytes, start); // Zeroes are garbage, too.
         bytes[offset..][..garbage.len()].copy_from_slice(garbage);
-        Self { copy: vec![(start, bytes)], ..self }
+        Self { copy: Chunk::of(&bytes, u64::MAX).map(|chunk| (start, Arc::new(chunk))).into_iter().collect(), ..self }
     }
 
     /// Visits the used parts of all heaps and stacks, the small ones first. For unused parts, the bytes are empty.
     pub(super) fn scan(&self, visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
         if !self.copy.is_empty() {
-            return self.copy.iter().try_for_each(|(start, bytes)| visit(*start, bytes));
+            return self.copy.iter().try_for_each(|(start, chunk)| visit(*start, chunk.bytes()));
         }
         let (mut buffer, page) = (vec![0; CHUNK], rustix::param::page_size() as u64);
         let table = Inspected(self.pid).page_table().ok();
@@ -93,7 +106,7 @@ impl Memory {
 
     fn block(&self, at: u64) -> Option<Vec<u8>> {
         let copied = self.copy[..self.copy.partition_point(|(start, _)| *start <= at)].last();
-        if let Some(rest @ [_, ..]) = copied.and_then(|(start, bytes)| bytes.get((at - start) as usize..)) {
+        if let Some(rest @ [_, ..]) = copied.and_then(|(start, chunk)| chunk.bytes().get((at - start) as usize..)) {
             return Some(rest[..rest.len().min(BLOCK)].to_vec());
         }
         let mut block = vec![0; BLOCK];

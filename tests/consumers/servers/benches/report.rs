@@ -1,4 +1,5 @@
-//! What the report of a failure costs in cargo's default profile: `cargo bench --profile dev --bench report`.
+//! What the report of a failure costs in cargo's default profile, and what a passing test pays for it:
+//! `cargo bench --profile dev --bench report [-- TEST]`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs, process};
@@ -32,6 +33,19 @@ async fn plain(nodes: Nodes) {
     assert_eq!(nodes.len(), 3);
 }
 
+/// Five servers with 56 MiB of heap each. They answer a request, and the test keeps its connections for four seconds.
+#[peer_test]
+async fn idle() -> peer::Result {
+    let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
+    for _ in 0..5 {
+        let (program, port) = (env!("CARGO_BIN_EXE_shop"), peer::free_port()?);
+        ct_peer!({ program: program, args: [port], env: [("HEAP", "56")], ready: Ready::Tcp(port) }).await?;
+        agent.get(format!("http://127.0.0.1:{port}/price")).call()?.body_mut().read_to_string()?;
+    }
+    servers::work(4000).await;
+    Ok(())
+}
+
 fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64()
 }
@@ -41,7 +55,7 @@ mod harness {
 
     /// Runs the test, and prints what this process has used.
     pub fn run() {
-        let _ = main(); // The test fails.
+        let _ = main(); // The output has the verdict.
         let [status, stat] =
             ["status", "stat"].map(|name| super::fs::read_to_string(format!("/proc/self/{name}")).unwrap());
         let ticks: f64 = stat.split(' ').skip(13).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum();
@@ -54,13 +68,19 @@ fn main() {
         return harness::run();
     }
     println!("the server has {} MB", fs::metadata(SERVER).unwrap().len() / 1_000_000);
-    for (test, expected) in [("plain", "left: 2"), ("large", "has a deadlock")] {
+    let wanted = env::args().skip(1).find(|argument| !argument.starts_with('-'));
+    for (test, expected) in [("idle", "1 passed"), ("plain", "left: 2"), ("large", "has a deadlock")] {
+        if wanted.as_ref().is_some_and(|wanted| wanted != test) {
+            continue;
+        }
         let mut command = process::Command::new(env::current_exe().unwrap());
         let output = command.args(["--exact", test]).env("RUST_BACKTRACE", "0").output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(text.contains(expected) && !text.contains("cut short"), "{text}");
         let value = |name| text.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse::<f64>().unwrap();
-        let (took, cpu, peak) = (value("reported:") - value("failure:"), value("cpu:"), value("VmHWM:") / 1024.0);
-        println!("{test}: {took:.2} s from the failure to the report, {cpu:.2} s of CPU, at most {peak:.0} MiB");
+        let (cpu, peak) = (value("cpu:"), value("VmHWM:") / 1024.0);
+        let took = text.contains("failure:").then(|| value("reported:") - value("failure:"));
+        let took = took.map(|took| format!("{took:.2} s from the failure to the report, ")).unwrap_or_default();
+        println!("{test}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB");
     }
 }

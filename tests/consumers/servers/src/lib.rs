@@ -19,3 +19,9 @@ pub fn arguments() -> Vec<u16> {
 pub async fn work(milliseconds: u64) {
     tokio::time::sleep(Duration::from_millis(milliseconds)).await;
 }
+
+/// Fills as many MiB of the heap as the variable `HEAP` says.
+pub fn fill_heap() {
+    let size = std::env::var("HEAP").map_or(0, |size| size.parse().expect("a number"));
+    std::hint::black_box(vec![1_u8; size << 20].leak());
+}

@@ -27,6 +27,11 @@ impl Inspected {
         File::open(self.path("mem"))
     }
 
+    /// The variables that it was started with, each followed by a NUL byte.
+    pub(crate) fn environment(self) -> io::Result<Vec<u8>> {
+        fs::read(self.path("environ"))
+    }
+
     pub(crate) fn page_table(self) -> io::Result<File> {
         File::open(self.path("pagemap"))
     }

@@ -3,22 +3,72 @@
 use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
-/// Fields of `struct tcp_info` in `linux/tcp.h`, counted in words of 4 bytes. The C library's struct ends before the last.
+/// Fields of `struct tcp_info` in `linux/tcp.h`, counted in words of 4 bytes. The C library's struct lacks the later ones.
+const STATE: usize = 0;
 const LAST_DATA_SENT: usize = 11;
 const LAST_DATA_RECEIVED: usize = 13;
+const LAST_ACK_RECEIVED: usize = 14;
+const SEGMENTS_REPEATED: usize = 25;
+const BYTES_RECEIVED: usize = 32;
+const DATA_SEGMENTS_IN: usize = 38;
 const DATA_SEGMENTS_OUT: usize = 39;
+const BYTES_SENT: usize = 50;
+const BYTES_REPEATED: usize = 52;
 
-/// How many segments with data a socket has sent, and the time since it sent or received one. `None` for any other
-/// descriptor.
-pub(crate) fn tcp_silence(descriptor: RawFd) -> Option<(u32, Duration)> {
-    let mut info = [0_u32; DATA_SEGMENTS_OUT + 1];
-    let mut size = libc::socklen_t::try_from(size_of_val(&info)).ok()?;
-    // SAFETY: the kernel writes at most `size` bytes. The call changes nothing, so the descriptor may be closed or reused.
-    let status = unsafe {
-        libc::getsockopt(descriptor, libc::IPPROTO_TCP, libc::TCP_INFO, info.as_mut_ptr().cast(), &raw mut size)
+const ESTABLISHED: u8 = 1;
+
+/// The data of one direction, since the connection began.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Flow {
+    pub(crate) bytes: u64,
+    pub(crate) segments: u32,
+    /// The time since the last segment. The kernel's clock ticks every 1 to 10 ms.
+    pub(crate) age: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TcpCounters {
+    /// Without retransmissions.
+    pub(crate) sent: Flow,
+    pub(crate) received: Flow,
+    /// The time since the last acknowledgement arrived, with or without data.
+    pub(crate) ack_age: Duration,
+    /// Whether the socket is in the kernel's "ping-pong" mode. It enters that when it sends data soon after it has received
+    /// some, and leaves it when a delayed acknowledgement finds no data to travel with.
+    pub(crate) has_replied: bool,
+}
+
+/// `None` for any descriptor but an established TCP connection.
+pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
+    let info: [u32; BYTES_REPEATED + 2] = option(descriptor, libc::TCP_INFO)?;
+    if info[STATE].to_ne_bytes()[0] != ESTABLISHED {
+        return None;
+    }
+    let [quick_ack] = option(descriptor, libc::TCP_QUICKACK)?;
+    let age = |at: usize| Duration::from_millis(info[at].into());
+    let long = |at: usize| {
+        let [low, high] = if cfg!(target_endian = "little") { [at, at + 1] } else { [at + 1, at] };
+        u64::from(info[high]) << 32 | u64::from(info[low])
     };
-    let since = Duration::from_millis(info[LAST_DATA_SENT].min(info[LAST_DATA_RECEIVED]).into());
-    (status == 0).then_some((info[DATA_SEGMENTS_OUT], since))
+    Some(TcpCounters {
+        sent: Flow {
+            bytes: long(BYTES_SENT).saturating_sub(long(BYTES_REPEATED)),
+            segments: info[DATA_SEGMENTS_OUT].wrapping_sub(info[SEGMENTS_REPEATED]),
+            age: age(LAST_DATA_SENT),
+        },
+        received: Flow { bytes: long(BYTES_RECEIVED), segments: info[DATA_SEGMENTS_IN], age: age(LAST_DATA_RECEIVED) },
+        ack_age: age(LAST_ACK_RECEIVED),
+        has_replied: quick_ack == 0,
+    })
+}
+
+fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
+    let mut value = [0; WORDS];
+    let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
+    // SAFETY: the kernel writes at most `size` bytes. The call changes nothing, so the descriptor may be closed or reused.
+    let status =
+        unsafe { libc::getsockopt(descriptor, libc::IPPROTO_TCP, name, value.as_mut_ptr().cast(), &raw mut size) };
+    (status == 0).then_some(value)
 }
 
 /// The local and the remote port of a connected socket, in whichever network namespace.

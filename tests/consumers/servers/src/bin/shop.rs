@@ -29,6 +29,7 @@ type Shared = State<Arc<Shop>>;
 #[tokio::main(worker_threads = 2)]
 async fn main() -> std::io::Result<()> {
     tracing_subscriber::fmt().init();
+    servers::fill_heap();
     std::panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
     let ((mails, outbox), (images, jobs)) = (mpsc::channel(1), std_mpsc::channel());
     let (stock, orders, restock, restocked) = Default::default();

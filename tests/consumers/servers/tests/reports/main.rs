@@ -3,6 +3,7 @@
 mod bugs;
 mod builds;
 mod clients;
+mod copies;
 mod innocent;
 mod ranking;
 mod report;

@@ -1,0 +1,242 @@
+//! Decides from the kernel's counters whether the last request on a TCP connection has been answered.
+//!
+//! The side that sent data last decides, unless it sent only control frames of HTTP/2. The counters do not have the
+//! content, so those frames are recognised by their sizes.
+
+use std::time::{Duration, Instant};
+
+use crate::os::{Flow, TcpCounters};
+
+/// Sizes of control frames: the acknowledgement of `SETTINGS`, `RST_STREAM` or `WINDOW_UPDATE`, and `PING`.
+const ACK: u64 = 9;
+const RESET: u64 = 13;
+const PING: u64 = 17;
+
+/// What a client of HTTP/2 sends before its `SETTINGS`.
+const PREFACE: u64 = 24;
+
+/// The most segments of a server's handshake and first response, and the fewest of a client's handshake and request.
+const FIRST_RESPONSE: u32 = 4;
+const FIRST_REQUEST: u32 = 3;
+
+/// After so many bytes of a response, a client may send `WINDOW_UPDATE`. It is half of the default window.
+const HALF_WINDOW: u64 = 32 << 10;
+
+/// The least time by which the kernel delays an acknowledgement, less one tick of its clock.
+const DELAYED_ACK: Duration = Duration::from_millis(30);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Status {
+    Answered,
+    /// The counters would be the same with and without an answer.
+    Unclear,
+    Unanswered,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Request {
+    /// How many bytes the connection had sent with it.
+    pub(super) id: u64,
+    pub(super) sent_at: Instant,
+    pub(super) status: Status,
+}
+
+/// What is known about one connection of this process.
+#[derive(Default)]
+pub(super) struct Exchange {
+    /// The request and the counters before the latest traffic.
+    earlier: (Option<Request>, TcpCounters),
+    latest: (Option<Request>, TcpCounters),
+}
+
+impl Exchange {
+    /// Takes the counters of the time `at`. Returns the last request, unless the client has cancelled it.
+    pub(super) fn update(&mut self, now: TcpCounters, at: Instant) -> Option<Request> {
+        let last = self.latest.1;
+        if (last.sent.bytes, last.received.bytes) != (now.sent.bytes, now.received.bytes) {
+            self.earlier = self.latest;
+        }
+        // The same traffic is judged again, since the acknowledgements that follow it show its order.
+        self.latest = (last_request(self.earlier.0, &self.earlier.1, &now, at), now);
+        self.latest.0
+    }
+}
+
+/// The last request, after the traffic between `before` and `now`.
+fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounters, at: Instant) -> Option<Request> {
+    if now.sent.bytes.checked_sub(PREFACE).is_some_and(is_handshake) && is_handshake(now.received.bytes) {
+        return None;
+    }
+    let (sent, received) = (Traffic::between(before.sent, now.sent), Traffic::between(before.received, now.received));
+    let has_response = !received.is_control() && !is_handshake(now.received.bytes);
+    if sent.is_control() {
+        // A `WINDOW_UPDATE` has the same size, but follows a response.
+        let is_cancelled = !has_response && sent.has_reset();
+        let request = earlier.filter(|_| !is_cancelled)?;
+        return Some(if has_response { Request { status: Status::Answered, ..request } } else { request });
+    }
+    // A client acknowledges `SETTINGS` when it reads them, which may be after the first response has arrived.
+    let may_be_late_ack = (before.received.bytes == 0 || is_handshake(before.received.bytes))
+        && now.sent.segments >= FIRST_REQUEST
+        && now.received.segments <= FIRST_RESPONSE;
+    let status = match by_order(now) {
+        _ if !has_response => Status::Unanswered,
+        Status::Unanswered if may_be_late_ack || received.bytes >= HALF_WINDOW => Status::Unclear,
+        status => status,
+    };
+    Some(Request { id: now.sent.bytes, sent_at: at.checked_sub(now.sent.age).unwrap_or(at), status })
+}
+
+/// The status if all data were requests and responses.
+fn by_order(now: &TcpCounters) -> Status {
+    match now.sent.age.cmp(&now.received.age) {
+        std::cmp::Ordering::Greater => Status::Answered,
+        std::cmp::Ordering::Less => Status::Unanswered,
+        // Both were within one tick of the kernel's clock, which is usual on loopback.
+        _ if !now.has_replied => Status::Answered,
+        // A response would have carried the acknowledgement.
+        _ if now.ack_age + DELAYED_ACK <= now.sent.age => Status::Unanswered,
+        _ => Status::Unclear,
+    }
+}
+
+/// Whether these are all bytes of one side's `SETTINGS`, its acknowledgement, and perhaps a `WINDOW_UPDATE` and a `PING`.
+fn is_handshake(bytes: u64) -> bool {
+    /// The shortest response of HTTP/1 with a date.
+    const RESPONSE: u64 = 64;
+    let is_settings = |bytes: u64| (0..=6).any(|settings| bytes == ACK + 6 * settings);
+    let others = [0, RESET, ACK, ACK + RESET, ACK + PING];
+    bytes < RESPONSE && others.into_iter().any(|others| bytes.checked_sub(others).is_some_and(is_settings))
+}
+
+/// The data of one direction between two readings.
+#[derive(Clone, Copy)]
+struct Traffic {
+    bytes: u64,
+    segments: u64,
+}
+
+impl Traffic {
+    fn between(before: Flow, now: Flow) -> Self {
+        let segments = now.segments.wrapping_sub(before.segments).into();
+        Self { bytes: now.bytes.saturating_sub(before.bytes), segments }
+    }
+
+    /// Whether it is empty, or has one control frame in each segment.
+    fn is_control(self) -> bool {
+        let is_in_range = (ACK * self.segments..=PING * self.segments).contains(&self.bytes);
+        self.bytes == 0 || is_in_range && (self.bytes - ACK * self.segments).is_multiple_of(RESET - ACK)
+    }
+
+    /// Whether control frames include one of the size of `RST_STREAM`.
+    fn has_reset(self) -> bool {
+        let pings = |resets: u64| self.segments - resets;
+        self.bytes > 0 && (1..=self.segments.min(64)).any(|resets| self.bytes == RESET * resets + PING * pings(resets))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Status::*;
+    use super::*;
+
+    /// What happens on a connection. Data has its size in bytes, and is one segment.
+    #[derive(Clone, Copy)]
+    enum Step {
+        Send(u64),
+        Receive(u64),
+        /// Milliseconds pass.
+        Wait(u64),
+        /// The acknowledgement of the last data arrives.
+        Ack,
+        Read,
+    }
+    use Step::*;
+
+    const HTTP2: [Step; 6] = [Send(24), Send(46), Receive(40), Receive(9), Send(9), Read];
+
+    fn request(parts: &[&[Step]]) -> Option<Request> {
+        let (mut exchange, mut now, mut at) = (Exchange::default(), TcpCounters::default(), Instant::now());
+        let more =
+            |flow: Flow, bytes| Flow { bytes: flow.bytes + bytes, segments: flow.segments + 1, age: Duration::ZERO };
+        for step in parts.concat().into_iter().chain([Wait(300)]) {
+            match step {
+                Send(bytes) => (now.sent, now.has_replied) = (more(now.sent, bytes), now.received.bytes > 0),
+                Receive(bytes) => {
+                    (now.received, now.ack_age, now.has_replied) = (more(now.received, bytes), Duration::ZERO, false);
+                }
+                Wait(time) => {
+                    let time = Duration::from_millis(time);
+                    [&mut now.sent.age, &mut now.received.age, &mut now.ack_age]
+                        .into_iter()
+                        .for_each(|age| *age += time);
+                    at += time;
+                }
+                Ack => now.ack_age = Duration::ZERO,
+                Read => _ = exchange.update(now, at),
+            }
+        }
+        exchange.update(now, at)
+    }
+
+    fn status(parts: &[&[Step]]) -> Option<Status> {
+        request(parts).map(|request| request.status)
+    }
+
+    #[test]
+    fn a_connection_without_a_request_has_none() {
+        assert_eq!(status(&[]), None);
+        assert_eq!(status(&[&[Receive(100)]]), None);
+        assert_eq!(status(&[&HTTP2]), None);
+        assert_eq!(status(&[&[Send(24), Read, Send(46), Read, Receive(49)]]), None);
+        assert_eq!(status(&[&HTTP2, &[Send(17), Receive(17), Read, Receive(17), Send(17)]]), None);
+    }
+
+    #[test]
+    fn a_response_answers_the_request() {
+        for between in [&[][..], &[Wait(4)], &[Read], &[Wait(500), Read]] {
+            assert_eq!(status(&[&[Send(90)], between, &[Receive(120)]]), Some(Answered));
+            assert_eq!(status(&[&[Send(5)], between, &[Receive(3)]]), Some(Answered));
+            assert_eq!(status(&[&HTTP2, &[Send(90)], between, &[Receive(60), Receive(40)]]), Some(Answered));
+        }
+    }
+
+    #[test]
+    fn a_request_behind_answered_ones_is_unanswered() {
+        assert!((18..200).all(|size| status(&[&[Send(size)]]) == Some(Unanswered)));
+        for between in [&[][..], &[Wait(4)], &[Read]] {
+            let steps = [&[Send(90), Receive(120)], between, &[Send(90), Read, Wait(40), Ack]];
+            assert_eq!(status(&steps), Some(Unanswered));
+        }
+    }
+
+    #[test]
+    fn control_frames_are_no_response() {
+        assert_eq!(status(&[&[Send(24), Send(150), Receive(40), Send(9), Wait(4), Receive(9)]]), Some(Unanswered));
+        let waiting = [Send(90), Receive(100), Read, Send(40), Receive(13), Read];
+        let pings = [Wait(500), Send(17), Receive(17), Read, Receive(17), Send(17)];
+        let [before, after] = [&[][..], &pings].map(|pings| request(&[&HTTP2, &waiting, pings]).unwrap());
+        assert_eq!((after.id, after.status), (before.id, Unanswered));
+    }
+
+    #[test]
+    fn control_frames_are_no_request() {
+        for frame in [9, 13, 17] {
+            assert_eq!(status(&[&HTTP2, &[Send(90), Read, Receive(100), Wait(4), Send(frame)]]), Some(Answered));
+        }
+        assert_eq!(status(&[&HTTP2, &[Send(90), Receive(100), Read, Wait(500), Send(17)]]), Some(Answered));
+    }
+
+    #[test]
+    fn a_reset_cancels_the_request() {
+        assert_eq!(status(&[&HTTP2, &[Send(90), Read, Send(13)]]), None);
+        assert_eq!(status(&[&HTTP2, &[Send(90), Read, Send(17), Receive(17), Send(13)]]), None);
+    }
+
+    #[test]
+    fn what_may_be_a_control_frame_behind_a_response_is_unclear() {
+        assert_eq!(status(&[&[Send(24), Send(150), Receive(49), Receive(100), Wait(4), Send(9)]]), Some(Unclear));
+        assert_eq!(status(&[&HTTP2, &[Send(90), Receive(1 << 20), Wait(4), Send(13)]]), Some(Unclear));
+        assert_eq!(status(&[&[Send(90), Receive(120), Send(90), Ack]]), Some(Unclear));
+    }
+}

@@ -1,0 +1,170 @@
+//! When the heap of a server is copied, and what that costs a passing test.
+
+use std::io::Write;
+use std::net::TcpStream;
+use std::process::Command;
+
+use peer::prelude::*;
+use servers::queue_client::QueueClient;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::clients::{IMPATIENT, Server};
+use crate::report::Report;
+
+/// The heap of each server, in MiB.
+const HEAP: u64 = 56;
+
+/// How long a test stays idle, in milliseconds. No event says that nothing is copied.
+const IDLE: u64 = 2000;
+
+async fn start(server: Server, bug: &str) -> peer::Result<u16> {
+    let (port, heap) = (peer::free_port()?, HEAP.to_string());
+    let trace = std::env::var("TRACE_OF_PEERS").ok();
+    let mut env = vec![("BUG", bug), ("HEAP", &heap)];
+    env.extend(trace.as_deref().map(|value| ("PEER_TRACE", value)));
+    let program = if let Server::Shop = server { env!("CARGO_BIN_EXE_shop") } else { env!("CARGO_BIN_EXE_queue") };
+    ct_peer!({ program: program, args: [port], env: env, ready: Ready::Tcp(port) }).await?;
+    Ok(port)
+}
+
+/// A client that keeps its connection.
+enum Client {
+    Http1(ureq::Agent, u16),
+    Http2(QueueClient<Channel>),
+}
+
+impl Client {
+    async fn of(server: Server, bug: &str) -> peer::Result<Self> {
+        let port = start(server, bug).await?;
+        if let Server::Shop = server {
+            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(IMPATIENT * 2)).build();
+            return Ok(Self::Http1(config.new_agent(), port));
+        }
+        let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(IMPATIENT * 2);
+        Ok(Self::Http2(QueueClient::new(endpoint.http2_keep_alive_interval(IMPATIENT / 3).connect().await?)))
+    }
+
+    async fn request(&mut self, operation: &str) -> peer::Result {
+        match self {
+            Self::Http1(agent, port) => {
+                agent.get(format!("http://127.0.0.1:{port}/{operation}")).call()?.body_mut().read_to_string()?;
+            }
+            Self::Http2(client) => drop(client.run(operation.to_owned()).await?),
+        }
+        Ok(())
+    }
+}
+
+async fn idle() -> peer::Result {
+    servers::work(IDLE).await;
+    println!("{}", std::fs::read_to_string("/proc/self/status")?);
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by `peak`"]
+async fn answered() -> peer::Result {
+    let mut clients = Vec::new();
+    for (server, operation) in [(Server::Shop, "price"), (Server::Queue, "lease")] {
+        for requests in [0, 1, 2, 50] {
+            let mut client = Client::of(server, "").await?;
+            for _ in 0..requests {
+                client.request(operation).await?;
+            }
+            clients.push(client);
+        }
+    }
+    idle().await
+}
+
+#[peer_test]
+#[ignore = "run by `peak`"]
+async fn unanswered() -> peer::Result {
+    let mut clients = Vec::new();
+    for _ in 0..5 {
+        let mut client = TcpStream::connect(("127.0.0.1", start(Server::Shop, "forgotten_notify").await?))?;
+        client.write_all(b"GET /reserve HTTP/1.1\r\nhost: shop\r\n\r\n")?;
+        clients.push(client);
+    }
+    idle().await
+}
+
+/// The peak memory of a passing test in MiB, after a command of the shell.
+fn peak(test: &str, before: &str) -> u64 {
+    let folder = peer::priv_dir().unwrap();
+    let mut command = Command::new("/bin/sh");
+    command.arg("-ec").arg(format!("{before}\nexec \"$0\" --ignored --nocapture --exact copies::{test}"));
+    // With a budget of its own, it does not wait for the slots of other runs.
+    let output = command.arg(std::env::current_exe().unwrap()).env_clear().env("XDG_RUNTIME_DIR", folder).output();
+    let output = output.unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    text.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap() >> 10
+}
+
+#[track_caller]
+fn copies_nothing(test: &str, before: &str) {
+    let peak = peak(test, before);
+    assert!(peak < HEAP, "the test took {peak} MiB");
+}
+
+#[peer_test]
+async fn an_answered_request_causes_no_copy() {
+    copies_nothing("answered", "");
+}
+
+#[peer_test]
+async fn all_copies_share_one_budget() {
+    let peak = peak("unanswered", "");
+    assert!((HEAP..128 + HEAP).contains(&peak), "the test took {peak} MiB");
+}
+
+#[peer_test]
+async fn peer_trace_turns_copies_off_for_the_run() {
+    copies_nothing("unanswered", "export PEER_TRACE=0");
+}
+
+#[peer_test]
+async fn peer_trace_turns_copies_off_for_a_peer() {
+    copies_nothing("unanswered", "export TRACE_OF_PEERS=off");
+}
+
+#[peer_test]
+async fn peer_trace_copies_after_any_request() {
+    assert!(peak("answered", "export TRACE_OF_PEERS=1") > HEAP);
+}
+
+#[peer_test]
+async fn nothing_is_copied_near_a_memory_limit() {
+    copies_nothing("unanswered", "ulimit -d 150000");
+    copies_nothing("unanswered", "ulimit -v 600000");
+}
+
+macro_rules! hangs_after_answers {
+    ($($bug:ident: $server:ident $answered:literal $hanging:literal => $cause:literal;)*) => {$(
+        mod $bug {
+            use super::*;
+
+            #[peer_test]
+            #[ignore = "fails; run by `is_found_behind_answered_requests`"]
+            async fn run() -> peer::Result {
+                start(Server::$server, "").await?;
+                let mut client = Client::of(Server::$server, stringify!($bug)).await?;
+                for _ in 0..20 {
+                    client.request($answered).await?;
+                }
+                client.request($hanging).await
+            }
+
+            #[test]
+            fn is_found_behind_answered_requests() {
+                Report::of(module_path!()).blames($cause, stringify!($bug));
+            }
+        }
+    )*};
+}
+
+hangs_after_answers! {
+    forgotten_notify: Shop "price" "reserve" => "`Notified`";
+    leaked_permit: Queue "lease" "query" => "waits for a semaphore";
+}
