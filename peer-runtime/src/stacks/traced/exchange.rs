@@ -16,7 +16,7 @@ const PING: u64 = 17;
 const PREFACE: u64 = 24;
 
 /// The most segments of a server's handshake and first response, and the fewest of a client's handshake and request.
-const FIRST_RESPONSE: u32 = 4;
+const FIRST_RESPONSE: u32 = 5;
 const FIRST_REQUEST: u32 = 3;
 
 /// After so many bytes of a response, a client may send `WINDOW_UPDATE`. It is half of the default window.

@@ -11,14 +11,14 @@ use tonic::transport::{Channel, Endpoint};
 use crate::clients::{IMPATIENT, Server};
 use crate::report::Report;
 
-/// The heap of each server, in MiB.
+/// The heap of each server in MiB, unless the variable `HEAP` is set.
 const HEAP: u64 = 56;
 
 /// How long a test stays idle, in milliseconds. No event says that nothing is copied.
 const IDLE: u64 = 2000;
 
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
-    let (port, heap) = (peer::free_port()?, HEAP.to_string());
+    let (port, heap) = (peer::free_port()?, std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()));
     let trace = std::env::var("TRACE_OF_PEERS").ok();
     let mut env = vec![("BUG", bug), ("HEAP", &heap)];
     env.extend(trace.as_deref().map(|value| ("PEER_TRACE", value)));
@@ -150,7 +150,7 @@ macro_rules! hangs_after_answers {
             async fn run() -> peer::Result {
                 start(Server::$server, "").await?;
                 let mut client = Client::of(Server::$server, stringify!($bug)).await?;
-                for _ in 0..20 {
+                for _ in 0..std::env::var("ANSWERED")?.parse()? {
                     client.request($answered).await?;
                 }
                 client.request($hanging).await
@@ -158,7 +158,9 @@ macro_rules! hangs_after_answers {
 
             #[test]
             fn is_found_behind_answered_requests() {
-                Report::of(module_path!()).blames($cause, stringify!($bug));
+                Report::with(module_path!(), &[("ANSWERED", "20")]).blames($cause, stringify!($bug));
+                // On a new connection, the counters may leave the answer open.
+                Report::with(module_path!(), &[("ANSWERED", "1"), ("HEAP", "0")]).blames($cause, stringify!($bug));
             }
         }
     )*};
