@@ -33,5 +33,6 @@ async fn a_stop_does_not_succeed_over_a_cut() -> peer::Result {
     sshd.cut();
     let error = peer.stop().await.unwrap_err();
     says(error, &["lost the connection to host ssh:hu@sshd"]);
+    assert!(matches!(peer.gone().await, Reason::HostLost(_)));
     Ok(())
 }

@@ -53,8 +53,8 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
 
 fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -> UnexpectedExit {
     let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
-        Some(limit) => Some(format!("it took longer than {}", display(limit))),
-        None => peer.explanation(&ending.exit),
+        Some(limit) if ending.cause() == Cause::FailedStop => Some(format!("it took longer than {}", display(limit))),
+        _ => peer.explanation(&ending.exit),
     };
     UnexpectedExit {
         node: peer.identity.name.to_string(),
