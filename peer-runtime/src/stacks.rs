@@ -16,5 +16,7 @@ pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_c
 #[cfg(all(fuzzing, stacks))]
 pub(crate) use traced::garbage;
 #[cfg(stacks)]
+pub(crate) use traced::{Handler, InHandler, Sample, in_handler};
+#[cfg(stacks)]
 pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
 pub(crate) use view::{Functions, Hang, NodeStacks, Stack, Suspect};

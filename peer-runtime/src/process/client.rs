@@ -19,7 +19,7 @@ mod memory;
 mod replace;
 mod request;
 
-use crash_watch::CrashWatch;
+use crash_watch::Tracing;
 pub(crate) use handle::{Process, ProcessKeeper};
 use keeper::Keeper;
 #[cfg(feature = "harness")]
@@ -80,15 +80,16 @@ async fn spawn_as(request: SpawnRequest, name: Option<&str>, role: Role) -> io::
 
 async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
     let (theirs, (stdin, frames, console)) = descriptors::make(request)?;
-    let is_held = name.is_some() && CrashWatch::suits(request, role == Role::Relayed);
+    let tracing = name.map(|_| Tracing::of(request, role == Role::Relayed));
+    let is_held = tracing == Some(Tracing::Lasting);
     let tag = keeper.free_tag();
     let process = tokio::select! {
         spawned = keeper.spawn(Spawn { is_guard: role == Role::Guard, is_held, ..request.to_wire(tag, name) }, theirs) => spawned?,
         // If the keeper spawns the process later, it is killed.
         () = Deadline::after(KEEPER_ANSWER).passed() => return Err(keeper.socket.silent()),
     };
-    if is_held {
-        process.watch_and_release();
+    if let Some(tracing) = tracing {
+        process.watch_and_release(tracing);
     }
     Ok(Spawned { process, stdin, frames, console })
 }

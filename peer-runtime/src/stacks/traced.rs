@@ -5,6 +5,7 @@ mod evidence;
 #[cfg(fuzzing)]
 pub(crate) mod garbage;
 mod graph;
+mod handler;
 mod inspect;
 mod memory;
 mod module;
@@ -26,6 +27,7 @@ mod waits;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 pub(crate) use sample::Sample;
 use sample::{Copied, ThreadSample};

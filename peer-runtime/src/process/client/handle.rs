@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
-use super::crash_watch::CrashWatch;
+use super::crash_watch::{CrashWatch, Tracing};
 use super::memory;
 use crate::api::ip::HostAddress;
 use crate::api::options::Signal;
@@ -49,7 +49,7 @@ pub(crate) struct Process {
     is_to_end: AtomicBool,
     exit: watch::Sender<Option<Reason>>,
     keeper_error: OnceLock<String>,
-    /// Set if this process traces it.
+    /// Set for a peer on this machine.
     crash_watch: OnceLock<CrashWatch>,
     /// On another host: where it crashed.
     far_crash: OnceLock<CrashReport>,
@@ -123,26 +123,36 @@ impl Process {
         self.keeper_error.get().map(String::as_str)
     }
 
-    /// Traces a process that the keeper holds, if the kernel allows that, and continues it.
-    pub(super) fn watch_and_release(&self) {
-        if let Some(watch) = CrashWatch::begin(self.pid) {
-            self.crash_watch.get_or_init(|| watch);
+    /// Begins to watch for its crash. With [`Tracing::Lasting`] the keeper holds the process, and this continues it.
+    pub(super) fn watch_and_release(&self, tracing: Tracing) {
+        self.crash_watch.get_or_init(|| CrashWatch::begin(self.pid, tracing));
+        if tracing == Tracing::Lasting {
+            self.keeper.request(self.tag, ProcessRequest::Release);
         }
-        self.keeper.request(self.tag, ProcessRequest::Release);
     }
 
+    /// Whether it was traced from its start.
     pub(crate) fn is_traced(&self) -> bool {
-        self.crash_watch.get().is_some()
+        self.crash_watch.get().is_some_and(CrashWatch::is_traced)
     }
 
-    /// The signal of a crash whose handler is running.
+    /// The crash signal in whose handler one of its threads provably is right now.
     pub(crate) fn handled_signal(&self) -> Option<i32> {
-        self.crash_watch.get()?.handled_signal()
+        self.crash_watch.get().filter(|_| !self.has_ended())?.handled_signal()
     }
 
-    /// Whether it has crashed, and has not begun to exit.
+    /// Whether it is certainly ending abnormally, or has a [`handled_signal`](Self::handled_signal).
     pub(crate) fn is_crashing(&self) -> bool {
-        self.crash_watch.get().is_some_and(CrashWatch::is_crashing) || (self.is_here() && os::is_dumping_core(self.pid))
+        // In the order in which a crash passes these states.
+        self.handled_signal().is_some()
+            || self.crash_watch.get().is_some_and(CrashWatch::is_fatal)
+            || (self.is_here() && os::is_dumping_core(self.pid))
+    }
+
+    /// Says how tracing may have changed its behaviour, and how to turn tracing off.
+    #[allow(dead_code, reason = "for the report of a failed test")]
+    pub(crate) fn tracing_remark(&self) -> Option<String> {
+        self.crash_watch.get()?.remark()
     }
 
     /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::os::Inspected;
 use crate::os::crash_notice::CrashNotice;
-use crate::os::{self, Registers, TracedThread};
+use crate::os::{self, Registers, tracer};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, STOPPED};
 
@@ -31,6 +31,8 @@ pub(crate) struct Sample {
     pub(super) executable: (String, File),
     /// The text of `/proc/PID/status`.
     status: String,
+    /// Whether its tracer has found it stopped by a signal. `status` does not show that for a traced process.
+    was_stopped: bool,
     /// Whether the process runs on this machine, so that its paths are right here.
     pub(super) is_here: bool,
 }
@@ -61,8 +63,6 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
     /// A thread that is traced cannot be traced again. Two tests may share a node.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let _suspended: Vec<_> = pids.iter().flatten().map(|pid| crate::os::tracer::suspend(*pid)).collect();
-    // The kernel lets only the tracing thread look, and lets all traced threads go when that thread ends.
     let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
     let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
     threads.into_iter().map(|thread| thread?.join().ok()?.ok()).collect()
@@ -75,12 +75,13 @@ impl Sample {
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
         let executable = (Inspected(pid).executable_name()?, Inspected(pid).executable()?);
         let status = Inspected(pid).status()?;
-        Ok(Self { threads, maps, executable, status, is_here: true })
+        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: true })
     }
 
     /// The copy that a process on another host has made. It runs the executable of this process.
     pub(super) fn elsewhere(Copied { threads, maps, executable, status }: Copied) -> io::Result<Self> {
-        Ok(Self { threads, maps, executable: (executable, Inspected::own().executable()?), status, is_here: false })
+        let executable = (executable, Inspected::own().executable()?);
+        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
     }
 
     /// Samples the thread that crashes.
@@ -92,7 +93,7 @@ impl Sample {
 
     /// Whether a signal such as SIGSTOP had stopped the process.
     pub(super) fn is_stopped(&self) -> bool {
-        self.status("State").is_some_and(|state| state.starts_with('T'))
+        self.was_stopped || self.status("State").is_some_and(|state| state.starts_with('T'))
     }
 
     /// Whether the stack of the first thread is full.
@@ -114,18 +115,17 @@ impl Sample {
         // Before its threads stop for this look.
         let sample = Self::copied(pid, Vec::new())?;
         let tids: Vec<u32> = Inspected(pid).threads().collect();
-        // All are asked to stop before the first one is waited for. Fails for a thread that has just ended.
-        let mut traced: Vec<_> = tids.iter().filter_map(|tid| Some((*tid, TracedThread::stop(*tid).ok()?))).collect();
-        if traced.is_empty() && !sample.is_stopped() {
+        let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
+        if halt.threads.is_empty() && !sample.is_stopped() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let (deadline, size) = (Deadline::after(STOPPED), STACK.min(PROCESS / traced.len().max(1)));
-        let threads = traced.iter_mut().filter_map(|(tid, thread)| Some((Some(*tid), registers(thread, deadline)?)));
-        let mut threads: Vec<_> = threads
-            .map(|(tid, registers)| ThreadSample { tid, ..ThreadSample::read(&memory, registers, size) })
-            .collect();
+        let (size, was_stopped) = (STACK.min(PROCESS / halt.threads.len().max(1)), halt.was_stopped);
+        let copy =
+            |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..ThreadSample::read(&memory, *at, size) };
+        let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
+        drop(halt);
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
-        Ok(Self { threads, ..sample })
+        Ok(Self { threads, was_stopped, ..sample })
     }
 }
 
@@ -171,16 +171,4 @@ fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
         Some((number(range.split_once('-')?.1)?, rest.starts_with('r')))
     });
     mappings.skip_while(|(end, _)| *end <= address).find(|(_, is_readable)| *is_readable).map(|(end, _)| end)
-}
-
-/// Waits until the thread has stopped. Returns `None` if it does not, because it waits for a disk, or has ended.
-fn registers(thread: &mut TracedThread, deadline: Deadline) -> Option<Registers> {
-    // No event reports this to a thread that traces several others. It takes microseconds.
-    while !thread.has_stopped().ok()? {
-        if deadline.left().is_zero() {
-            return None;
-        }
-        thread::yield_now();
-    }
-    thread.registers().ok()
 }

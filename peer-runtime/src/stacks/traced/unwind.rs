@@ -1,12 +1,13 @@
 //! Finds the frames of a sampled stack, and names them.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use framehop::{
     CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder, UnwinderNative,
 };
 
-use super::module::code;
+use super::module::{self, code};
 use super::names::Lines;
 use super::sample::{Sample, ThreadSample};
 use super::thread::{Call, Thread};
@@ -32,10 +33,12 @@ const PARKED: &[&str] = &[
 const LIBRARIES: [&str; 8] =
     ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::", "peer_runtime::"];
 
-/// Returns the threads of a process.
-pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
-    let (mut unwinder, mut cache) = (UnwinderNative::new(), CacheNative::<_>::new());
-    let mut modules = Vec::new();
+/// The code of a file in a process: its addresses, where address 0 of the file would be, and the file.
+type Loaded = (Range<u64>, u64, &'static module::Module);
+
+/// An unwinder for the code of a process.
+fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllocateDuringUnwind>, Vec<Loaded>) {
+    let (mut unwinder, mut modules) = (UnwinderNative::new(), Vec::new());
     for mapping in code(&sample.maps) {
         let Some(module) = mapping.module(sample) else { continue };
         let Some(base) = mapping.base(module) else { continue };
@@ -54,6 +57,20 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
         unwinder.add_module(Module::new(mapping.path.to_owned(), mapping.start..mapping.end, base, sections));
         modules.push((mapping.start..mapping.end, base, module));
     }
+    (unwinder, modules)
+}
+
+/// The return addresses of the first thread, innermost first, each with the stack pointer after that return.
+pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
+    let Some(thread) = sample.threads.first() else { return Vec::new() };
+    let frames = addresses(thread, &unwinder(sample).0, &mut CacheNative::<_>::new());
+    // The address of a caller is that of the last byte of its call.
+    frames.into_iter().skip(1).map(|(address, [sp, _])| (address + 1, sp)).collect()
+}
+
+/// Returns the threads of a process.
+pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
+    let ((unwinder, modules), mut cache) = (unwinder(sample), CacheNative::<_>::new());
     let module = |address: u64| {
         modules.iter().find(|(range, ..)| range.contains(&address)).map(|(_, base, module)| (*base, *module))
     };

@@ -22,6 +22,11 @@ pub(crate) struct Registers {
 }
 
 impl Registers {
+    /// The inverse of [`at_crash`](Self::at_crash).
+    pub(crate) fn frame(&self) -> FrameRegisters {
+        [self.pc, self.sp, self.unwind[2], if cfg!(target_arch = "aarch64") { self.unwind[0] } else { 0 }]
+    }
+
     /// The registers of a thread that waits for nothing.
     pub(crate) fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
         Self { pc, sp, unwind: [if cfg!(target_arch = "aarch64") { link } else { pc }, sp, frame], futex: None }
@@ -38,13 +43,7 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Reads a stopped thread that the caller traces.
     pub(super) fn read(tid: u32) -> io::Result<Self> {
-        // SAFETY: zeroes are valid registers.
-        let mut all: libc::user_regs_struct = unsafe { std::mem::zeroed() };
-        let mut vector = libc::iovec { iov_base: (&raw mut all).cast(), iov_len: size_of_val(&all) };
-        // SAFETY: the kernel writes at most as many bytes as the vector says.
-        if unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) } == -1 {
-            return Err(io::Error::last_os_error());
-        }
+        let all = read_all(tid)?;
         #[cfg(target_arch = "x86_64")]
         let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
         // Before the stop, the kernel has restored the first argument of a call that starts again.
@@ -71,5 +70,94 @@ impl Snapshot {
         // On aarch64 the result of a finished call, a count or an error, has replaced the address.
         let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
         Registers { futex, ..Registers::at_crash(self.frame) }
+    }
+}
+
+/// The registers of a stopped thread that is in a system call, or has just left one.
+#[derive(Clone, Copy)]
+pub(super) struct Call(libc::user_regs_struct);
+
+impl Call {
+    /// Whether a tracer can make a finished call again. On aarch64 the result has replaced the first argument.
+    pub(super) const CAN_REPEAT: bool = cfg!(target_arch = "x86_64");
+
+    pub(super) fn read(tid: u32) -> Option<Self> {
+        read_all(tid).ok().map(Self)
+    }
+
+    /// Gives the stopped thread these registers. Has no effect if it was killed meanwhile.
+    pub(super) fn write(mut self, tid: u32) {
+        let mut vector = libc::iovec { iov_base: (&raw mut self.0).cast(), iov_len: size_of_val(&self.0) };
+        // SAFETY: the kernel reads at most as many bytes as the vector says.
+        unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) };
+    }
+}
+
+#[cfg(target_arch = "x86_64")]
+impl Call {
+    /// Negative outside of a system call.
+    pub(super) fn number(&self) -> i64 {
+        self.0.orig_rax.cast_signed()
+    }
+
+    pub(super) fn arguments(&self) -> [u64; 6] {
+        [self.0.rdi, self.0.rsi, self.0.rdx, self.0.r10, self.0.r8, self.0.r9]
+    }
+
+    /// A negative result is an error number.
+    pub(super) fn result(&self) -> i64 {
+        self.0.rax.cast_signed()
+    }
+
+    pub(super) fn with_result(self, result: i64) -> Self {
+        Self(libc::user_regs_struct { rax: result.cast_unsigned(), ..self.0 })
+    }
+
+    /// The same call for what follows the first `done` bytes of its buffer.
+    pub(super) fn after(self, done: u64) -> Self {
+        Self(libc::user_regs_struct { rsi: self.0.rsi + done, rdx: self.0.rdx - done, ..self.0 })
+    }
+
+    /// Marks the thread as outside of a system call, so that no later stop changes the result.
+    pub(super) fn finished(self) -> Self {
+        Self(libc::user_regs_struct { orig_rax: u64::MAX, ..self.0 })
+    }
+}
+
+#[cfg(target_arch = "aarch64")]
+impl Call {
+    pub(super) fn number(&self) -> i64 {
+        self.0.regs[8].cast_signed()
+    }
+
+    pub(super) fn arguments(&self) -> [u64; 6] {
+        [u64::MAX, self.0.regs[1], self.0.regs[2], self.0.regs[3], self.0.regs[4], self.0.regs[5]]
+    }
+
+    pub(super) fn result(&self) -> i64 {
+        self.0.regs[0].cast_signed()
+    }
+
+    pub(super) fn with_result(self, _: i64) -> Self {
+        self
+    }
+
+    pub(super) fn after(self, _: u64) -> Self {
+        self
+    }
+
+    pub(super) fn finished(self) -> Self {
+        self
+    }
+}
+
+fn read_all(tid: u32) -> io::Result<libc::user_regs_struct> {
+    // SAFETY: zeroes are valid registers.
+    let mut all: libc::user_regs_struct = unsafe { std::mem::zeroed() };
+    let mut vector = libc::iovec { iov_base: (&raw mut all).cast(), iov_len: size_of_val(&all) };
+    // SAFETY: the kernel writes at most as many bytes as the vector says.
+    match unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) } {
+        -1 => Err(io::Error::last_os_error()),
+        _ => Ok(all),
     }
 }

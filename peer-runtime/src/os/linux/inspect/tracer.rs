@@ -1,96 +1,83 @@
-//! A thread that traces all threads of one process for as long as the process lives.
+//! Traces the threads of a process: for as long as it lives, or for one look at their registers.
+//!
+//! The kernel takes requests only from the thread that has attached, so each [`Session`] has a thread of its own.
 
-use std::fs;
-use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+mod alarm;
+mod blocking;
+mod repeat;
+mod session;
+mod shared;
+mod sleeps;
+
 use std::sync::{Arc, Weak, mpsc};
-use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
-use super::own_stack::thread_id;
-use super::process::Inspected;
-use super::trace::{Stop, interrupt, next_stop, seize};
+use alarm::Alarm;
+use session::Session;
+pub(crate) use shared::{Difference, Facts, Halt};
+use shared::{HaltRequest, Shared};
+
+use super::ptrace::Stop;
 use crate::util::mutex::Mutex;
-use crate::util::timeouts::{Deadline, READ, STOP_POLL};
+use crate::util::threads;
+use crate::util::timeouts::READ;
 
 static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 
-struct Tracer {
+/// The handle to a thread that traces a process.
+pub(crate) struct Tracer {
     pid: u32,
-    observe: Box<dyn Fn(&Stop) -> bool + Send + Sync>,
-    /// The tracing thread and its id; `None` during a suspension.
-    thread: Mutex<Option<(JoinHandle<()>, u32)>>,
-    must_leave: AtomicBool,
-}
-
-/// Calls `observe` whenever a thread of the process stops, until it returns false. Returns false if the kernel refuses to trace it.
-pub(crate) fn trace(pid: u32, observe: impl Fn(&Stop) -> bool + Send + Sync + 'static) -> bool {
-    let (thread, must_leave) = Default::default();
-    let tracer = Arc::new(Tracer { pid, observe: Box::new(observe), thread, must_leave });
-    let is_attached = tracer.attach();
-    let mut all = ALL.lock();
-    all.retain(|tracer| tracer.strong_count() > 0);
-    all.push(Arc::downgrade(&tracer));
-    is_attached
-}
-
-/// Tracing resumes when this is dropped.
-pub(crate) struct Suspension(Arc<Tracer>);
-
-/// Detaches from a process, so that another thread can trace it. Returns `None` if the process is not traced.
-pub(crate) fn suspend(pid: u32) -> Option<Suspension> {
-    let tracer = ALL.lock().iter().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid)?;
-    let (thread, tid) = tracer.thread.lock().take()?;
-    tracer.must_leave.store(true, Ordering::Release);
-    // The kernel detaches later than `join` returns, and no event reports that.
-    let deadline = Deadline::after(READ);
-    while fs::exists(format!("/proc/self/task/{tid}")).unwrap_or(false) {
-        if deadline.left().is_zero() {
-            tracer.must_leave.store(false, Ordering::Release);
-            *tracer.thread.lock() = Some((thread, tid));
-            return None;
-        }
-        interrupt(&thread);
-        thread::park_timeout(STOP_POLL);
-    }
-    Some(Suspension(tracer))
-}
-
-impl Drop for Suspension {
-    fn drop(&mut self) {
-        self.0.must_leave.store(false, Ordering::Release);
-        // Fails if the process has ended, or a debugger has taken it.
-        self.0.attach();
-    }
+    shared: Arc<Shared>,
+    requests: mpsc::Sender<HaltRequest>,
 }
 
 impl Tracer {
-    fn attach(self: &Arc<Self>) -> bool {
-        let (tracer, (attached, outcome)) = (Arc::clone(self), mpsc::channel());
-        let thread = thread::Builder::new().name("peer-tracer".to_owned()).spawn(move || {
-            if tracer.seize_new_threads() {
-                // A thread that was not traced yet may have started another one.
-                while tracer.seize_new_threads() {}
-                let _ = attached.send(thread_id()); // The receiver waits for this.
-                tracer.follow();
+    /// Traces a process that SIGSTOP holds, and calls `observe` whenever one of its threads stops. Tracing ends when that
+    /// returns false. Returns `None` if the kernel refuses to trace the process.
+    pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Arc<Self>> {
+        let ((attached, outcome), (requests, inbox)) = (mpsc::channel(), mpsc::channel());
+        let trace = move || {
+            let Ok(alarm) = Alarm::for_this_thread() else { return };
+            let shared = Arc::new(Shared { alarm, facts: Mutex::default() });
+            if let Some(session) = Session::lasting(pid, Arc::clone(&shared), Box::new(observe)) {
+                let _ = attached.send(Arc::clone(&shared)); // The receiver waits for this.
+                session.follow(&shared.alarm, &inbox);
             }
-        });
-        let mut current = self.thread.lock();
-        *current = thread.ok().zip(outcome.recv().ok());
-        current.is_some()
+        };
+        threads::spawn("peer-tracer", trace).ok()?;
+        let tracer = Arc::new(Self { pid, shared: outcome.recv().ok()?, requests });
+        let mut all = ALL.lock();
+        all.retain(|tracer| tracer.strong_count() > 0);
+        all.push(Arc::downgrade(&tracer));
+        Some(tracer)
     }
 
-    /// Returns whether there were any.
-    fn seize_new_threads(&self) -> bool {
-        Inspected(self.pid).threads().filter(|tid| seize(*tid)).count() > 0
+    pub(crate) fn facts(&self) -> Facts {
+        *self.shared.facts.lock()
     }
 
-    fn follow(&self) {
-        while !self.must_leave.load(Ordering::Acquire) {
-            match next_stop() {
-                Ok(Some(stop)) if !(self.observe)(&stop) => return,
-                Err(error) if error.kind() != io::ErrorKind::Interrupted => return,
-                Ok(_) | Err(_) => {}
-            }
-        }
+    /// Waits until the observer has seen the stops that have happened so far.
+    pub(crate) fn catch_up(&self) {
+        drop(self.halt(&[], Duration::ZERO));
     }
+
+    /// Returns `None` if the session has ended.
+    fn halt(&self, tids: &[u32], limit: Duration) -> Option<Halt> {
+        let (request, answer) = HaltRequest::new(tids, limit);
+        self.requests.send(request).ok()?;
+        self.shared.alarm.set(Duration::ZERO);
+        answer.recv_timeout(limit + READ).ok()
+    }
+}
+
+/// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Leaves out the threads
+/// that have ended, that the kernel refuses to trace, and that do not stop within `limit` because they wait for a disk.
+pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
+    // The id of an ended process may have been reused, so the newest tracer counts.
+    let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);
+    tracer.and_then(|tracer| tracer.halt(tids, limit)).or_else(|| {
+        let (request, answer) = HaltRequest::new(tids, limit);
+        threads::spawn("peer-tracer", move || Session::brief(pid).halt(request)).ok()?;
+        answer.recv_timeout(limit + READ).ok()
+    })
 }

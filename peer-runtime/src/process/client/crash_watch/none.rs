@@ -1,34 +1,38 @@
-//! Without the feature `stacks`, no process is traced.
+//! Without the feature `stacks`, only the exit status shows a crash.
 
+use super::tracing::Tracing;
 use crate::diag::reason::Reason;
 use crate::os::crash_notice::CrashReport;
-use crate::process::client::request::SpawnRequest;
 
 #[derive(Debug)]
-pub(crate) enum CrashWatch {}
+pub(crate) struct CrashWatch;
 
 impl CrashWatch {
-    pub(crate) fn suits(_: &SpawnRequest, _: bool) -> bool {
+    pub(crate) fn begin(_: u32, _: Tracing) -> Self {
+        Self
+    }
+
+    pub(crate) fn is_traced(&self) -> bool {
         false
     }
 
-    pub(crate) fn begin(_: u32) -> Option<Self> {
-        None
-    }
-
     pub(crate) fn is_stopped(&self) -> bool {
-        match *self {}
+        false
     }
 
-    pub(crate) fn is_crashing(&self) -> bool {
-        match *self {}
+    pub(crate) fn is_fatal(&self) -> bool {
+        false
     }
 
     pub(crate) fn handled_signal(&self) -> Option<i32> {
-        match *self {}
+        None
+    }
+
+    pub(crate) fn remark(&self) -> Option<String> {
+        None
     }
 
     pub(crate) async fn report(&self, _: &Reason) -> Option<CrashReport> {
-        match *self {}
+        None
     }
 }

@@ -1,0 +1,145 @@
+//! Hides from a thread that tracing has interrupted its system call.
+//!
+//! A traced thread wakes up even for a signal that it ignores, and for each stop. The kernel restarts most calls afterwards,
+//! but those of `blocking` fail with `EINTR`, or transfer only a part. The tracer makes the thread repeat such a call. The
+//! kernel then starts the time-out again, so the tracer follows the call, and ends it at its original deadline.
+
+use std::time::{Duration, Instant};
+
+use super::blocking::{self, IN_PROGRESS, INTERRUPTED, Wait};
+use crate::os::linux::inspect::ptrace;
+use crate::os::linux::inspect::registers::Call;
+
+/// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
+const RESTART: i64 = -514;
+/// `ERESTARTSYS` of the kernel, with which a signal interrupts a transfer that has no time-out.
+const RESTART_BY_ACTION: i64 = -512;
+/// How late the kernel may end a wait, besides an eighth of its time-out.
+const TIMER_SLACK: Duration = Duration::from_millis(50);
+
+/// A call that a thread repeats.
+pub(super) struct Repeat {
+    /// The registers with which the call would return if it ended now.
+    call: Call,
+    /// Its deadline, and its result then.
+    limit: Option<(Instant, i64)>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The thread has the registers to make the call again, and has run no code since.
+    Prepared,
+    Running,
+    /// Still running: the tracer has interrupted it at its deadline.
+    Expiring,
+    /// It was interrupted again, and stops once more before it returns.
+    Interrupted,
+}
+
+pub(super) enum Repair {
+    /// Nothing more is to do.
+    Done,
+    /// The call has been restarted, and [`Repeat`] must see each stop of the thread.
+    Followed(Repeat),
+    /// The thread can notice the interruption.
+    Failed,
+}
+
+impl Repeat {
+    /// Repairs a call that was cut short. `began` is a time at which it was already waiting.
+    pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
+        let limit = match blocking::wait_of(pid, tid, &call) {
+            Wait::Over => return Repair::Done,
+            Wait::Unlimited if call.result() == INTERRUPTED => return restart(tid, call, Repair::Done),
+            Wait::Unreadable if call.result() == INTERRUPTED => return restart(tid, call, Repair::Failed),
+            Wait::Unreadable | Wait::Unsupported => return Repair::Failed,
+            Wait::Unlimited => None,
+            Wait::Limited(limit, result) => {
+                // A wait that is older than the time-out belongs to an earlier call.
+                let is_of_this_call =
+                    |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
+                let began = began.filter(is_of_this_call).unwrap_or_else(Instant::now);
+                began.checked_add(limit).map(|deadline| (deadline, result))
+            }
+        };
+        Repair::Followed(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid))
+    }
+
+    /// Repairs a call that was cut short, as far as that is possible for a tracer that detaches now.
+    pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
+        match blocking::wait_of(pid, tid, &call) {
+            Wait::Over => Repair::Done,
+            _ if call.result() != INTERRUPTED => Repair::Failed,
+            Wait::Unlimited => restart(tid, call, Repair::Done),
+            Wait::Limited(..) | Wait::Unreadable if !blocking::is_of_event_loop(&call) => {
+                restart(tid, call, Repair::Failed)
+            }
+            _ => Repair::Failed,
+        }
+    }
+
+    /// When [`expire`](Self::expire) is due.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.limit.filter(|_| self.phase == Phase::Running).map(|(deadline, _)| deadline)
+    }
+
+    pub(super) fn expire(&mut self, tid: u32) {
+        self.phase = Phase::Expiring;
+        ptrace::interrupt(tid);
+    }
+
+    /// Handles a stop that would not have interrupted the call without a tracer.
+    pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
+        // Even after the deadline the call is made once more, since what it waits for may have arrived.
+        if self.phase == Phase::Interrupted {
+            self.call.after(self.done().unsigned_abs()).with_result(RESTART).write(tid);
+            self.phase = Phase::Prepared;
+        }
+        self
+    }
+
+    /// Handles a signal that interrupts the call without a tracer, too.
+    pub(super) fn at_signal(self, tid: u32) {
+        self.call.finished().write(tid);
+    }
+
+    /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call has ended.
+    pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
+        if self.phase == Phase::Prepared {
+            return Some(Self { phase: Phase::Running, ..self });
+        }
+        let result = Call::read(tid)?.result();
+        let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
+        let total = match self.done() {
+            0 if is_interrupted => INTERRUPTED,
+            // The first `connect` has begun the connection.
+            0 if result == -i64::from(libc::EALREADY) && self.call.number() == libc::SYS_connect => IN_PROGRESS,
+            0 => result,
+            done => done + result.max(0),
+        };
+        self.call = self.call.with_result(total);
+        let may_go_on = is_interrupted || result > 0 && blocking::has_rest(pid, tid, &self.call);
+        match self.limit.filter(|(deadline, _)| *deadline <= Instant::now()) {
+            Some((_, timed_out)) if total == INTERRUPTED => self.call.with_result(timed_out).finished().write(tid),
+            None if may_go_on => {
+                // A call can be restarted only while the thread looks for signals. This makes it stop there.
+                self.call.write(tid);
+                ptrace::interrupt(tid);
+                return Some(Self { phase: Phase::Interrupted, ..self });
+            }
+            _ => self.call.finished().write(tid),
+        }
+        None
+    }
+
+    /// How many bytes the call has transferred.
+    fn done(&self) -> i64 {
+        self.call.result().max(0)
+    }
+}
+
+fn restart(tid: u32, call: Call, outcome: Repair) -> Repair {
+    call.with_result(RESTART).write(tid);
+    outcome
+}

@@ -1,0 +1,84 @@
+//! Searches a process for a thread that is inside the handler of a crash signal.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::observed::Delivery;
+use crate::os::crash_notice::FrameRegisters;
+use crate::os::{self, CRASH_SIGNALS, Inspected, ThreadStatus, tracer};
+use crate::stacks::{self, Handler, InHandler};
+use crate::util::timeouts::{Deadline, STOP_POLL};
+
+/// How long a suspect thread may take to stop or to wait. The I/O thread waits meanwhile.
+const HALTED: Duration = Duration::from_millis(200);
+
+pub(super) struct Search {
+    pub(super) pid: u32,
+    /// The crash signals that a tracer has seen go to handlers, by thread.
+    pub(super) handled: BTreeMap<u32, Delivery>,
+    /// Whether there have been no others.
+    pub(super) is_complete: bool,
+    /// The thread in which the last search has found a handler.
+    pub(super) last: Option<u32>,
+    pub(super) may_trace: bool,
+}
+
+impl Search {
+    /// Reads the stacks of waiting threads from outside. Stops a thread only if it is suspect and that tells too little.
+    pub(super) fn run(&self) -> Option<Handler> {
+        let mut tids: Vec<u32> = match self.is_complete {
+            true => self.handled.keys().copied().collect(),
+            false => Inspected(self.pid).threads().collect(),
+        };
+        tids.sort_by_key(|tid| Some(*tid) != self.last);
+        // With `SA_NODEFER` a running handler blocks nothing, and with `SA_RESETHAND` it is no longer installed.
+        let has_handlers = ThreadStatus::read(self.pid)?.catches_any(&CRASH_SIGNALS);
+        let is_suspect = |tid: u32| {
+            self.handled.contains_key(&tid)
+                || self.last == Some(tid)
+                || ThreadStatus::read(tid).is_some_and(|status| status.blocks_any(&CRASH_SIGNALS))
+        };
+        let mut unclear = Vec::new();
+        for tid in tids.into_iter().filter(|tid| has_handlers || is_suspect(*tid)) {
+            match self.waiting_at(tid).map(|registers| self.examine(tid, registers)) {
+                Some(InHandler::Yes(handler)) if unclear.first().is_none_or(|first| Some(*first) != self.last) => {
+                    return Some(handler);
+                }
+                // The thread may have woken up while its stack was read.
+                Some(InHandler::No) if self.last != Some(tid) => {}
+                None if !is_suspect(tid) => {}
+                _ => unclear.push(tid),
+            }
+        }
+        if unclear.is_empty() || !self.may_trace {
+            return None;
+        }
+        let halt = tracer::halt(self.pid, &unclear, HALTED)?;
+        halt.threads.iter().find_map(|(tid, registers)| match self.examine(*tid, registers.frame()) {
+            InHandler::Yes(handler) => Some(handler),
+            InHandler::No | InHandler::Unknown => None,
+        })
+    }
+
+    /// Without tracing, a thread can be examined only while it waits. One that seems to run a handler gets time to begin that.
+    fn waiting_at(&self, tid: u32) -> Option<FrameRegisters> {
+        // A healthy thread blocks either none of these signals, or all.
+        let is_singled_out = |status: ThreadStatus| {
+            status.blocks_any(&CRASH_SIGNALS) && !CRASH_SIGNALS.iter().all(|signal| status.blocks_any(&[*signal]))
+        };
+        let deadline = Deadline::after(HALTED);
+        loop {
+            let registers = os::waiting_at(tid);
+            if registers.is_some() || self.may_trace || deadline.left().is_zero() {
+                return registers;
+            }
+            ThreadStatus::read(tid).map(is_singled_out).filter(|is_so| *is_so)?;
+            // No event reports that a thread of another process waits.
+            std::thread::park_timeout(STOP_POLL);
+        }
+    }
+
+    fn examine(&self, tid: u32, registers: FrameRegisters) -> InHandler {
+        stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place))
+    }
+}

@@ -1,0 +1,72 @@
+//! Proves that a thread is inside the handler of a crash signal.
+//!
+//! A blocked signal proves nothing, and neither does a signal frame on the stack: it stays there after its handler has
+//! returned or jumped out. The proof is that the calls of the thread lead back to that frame.
+
+use super::sample::{Sample, ThreadSample};
+use super::unwind;
+use crate::os::crash_notice::FrameRegisters;
+use crate::os::{self, Registers, SignalFrame, ThreadStatus};
+
+/// The most stack that a handler may use and still be found, in bytes.
+const HANDLER_STACK: usize = 128 << 10;
+
+/// A running handler of a crash signal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Handler {
+    pub(crate) tid: u32,
+    pub(crate) signal: i32,
+    pub(crate) frame: SignalFrame,
+}
+
+pub(crate) enum InHandler {
+    Yes(Handler),
+    No,
+    /// The stack has the frame of a crash signal, and cannot be unwound that far with these registers.
+    Unknown,
+}
+
+/// Examines a thread that does not run. `delivered` is the latest crash signal that a tracer has seen it receive, and where.
+pub(crate) fn in_handler(tid: u32, registers: FrameRegisters, delivered: Option<(i32, FrameRegisters)>) -> InHandler {
+    let start = registers[1];
+    let stack = os::read_memory(tid, start, HANDLER_STACK);
+    let frames = SignalFrame::all(tid, start, &stack);
+    let Some(status) = frames.first().and_then(|_| ThreadStatus::read(tid)) else { return InHandler::No };
+    let handler = |frame: &SignalFrame| {
+        let seen = delivered.filter(|(_, at)| *at == frame.registers).map(|(signal, _)| signal);
+        Some(Handler { tid, signal: seen.or_else(|| frame.crash_signal(status.blocked()))?, frame: frame.clone() })
+    };
+    let Some(outermost) = frames.iter().rev().find_map(handler) else { return InHandler::No };
+    // Only handlers run on an alternate stack, and each signal that switches to it overwrites the frame at its top.
+    let is_on_alternate =
+        |frame: &&SignalFrame| [start, frame.address].iter().all(|address| frame.alternate_stack.contains(address));
+    if let Some(handler) = frames.iter().rfind(is_on_alternate).and_then(handler) {
+        return InHandler::Yes(handler);
+    }
+    let thread = ThreadSample { tid: None, registers: Registers::at_crash(registers), start, stack };
+    let Ok(sample) = Sample::copied(tid, vec![thread]) else { return InHandler::No };
+    let (live, reached) = live_frames(tid, sample, &frames);
+    // A handler may crash, too. The first signal is the cause.
+    match live.into_iter().rev().find_map(handler) {
+        Some(handler) => InHandler::Yes(handler),
+        None if reached > outermost.frame.address => InHandler::No,
+        None => InHandler::Unknown,
+    }
+}
+
+/// The frames to which the thread will return, innermost first, and the highest stack address that unwinding has reached.
+fn live_frames(tid: u32, mut sample: Sample, frames: &[SignalFrame]) -> (Vec<&SignalFrame>, u64) {
+    let mut live: Vec<&SignalFrame> = Vec::new();
+    loop {
+        let callers = unwind::callers(&sample);
+        let is_live = |frame: &&SignalFrame| {
+            live.last().is_none_or(|inner| inner.address < frame.address)
+                && callers.iter().any(|(code, sp)| *sp == frame.address && os::returns_from_handler(tid, *code))
+        };
+        let Some(frame) = frames.iter().find(is_live) else {
+            return (live, callers.last().map_or(0, |(_, sp)| *sp));
+        };
+        live.push(frame);
+        sample.threads[0].registers = Registers::at_crash(frame.registers);
+    }
+}
