@@ -9,7 +9,7 @@ use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, Registers, SignalFrame, ThreadStatus};
 
 /// The most stack that a handler may use and still be found, in bytes.
-const HANDLER_STACK: usize = 128 << 10;
+const HANDLER_STACK: usize = 96 << 10;
 
 /// A running handler of a crash signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
