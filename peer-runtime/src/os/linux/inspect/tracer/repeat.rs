@@ -41,7 +41,7 @@ pub(super) enum Repair {
     /// Nothing more is to do.
     Done,
     /// The call has been restarted, and [`Repeat`] must see each stop of the thread.
-    Followed(Repeat),
+    Followed(Box<Repeat>),
     /// The thread can notice the interruption.
     Failed,
 }
@@ -63,7 +63,7 @@ impl Repeat {
                 began.checked_add(limit).map(|deadline| (deadline, result))
             }
         };
-        Repair::Followed(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid))
+        Repair::Followed(Box::new(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid)))
     }
 
     /// Repairs a call that was cut short, as far as that is possible for a tracer that detaches now.

@@ -303,7 +303,7 @@ impl Session {
             false => Repeat::begin(self.pid, stop.tid, call, thread.sleep.began(stop.tid)),
         };
         match repair {
-            Repair::Followed(repeat) => return Some(repeat),
+            Repair::Followed(repeat) => return Some(*repeat),
             // More such signals may follow.
             Repair::Failed if matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGCONT && !self.is_held) =>
             {
