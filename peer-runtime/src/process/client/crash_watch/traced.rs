@@ -21,16 +21,25 @@ use crate::util::mutex::Mutex;
 use crate::util::threads;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH, NAMES};
 
-/// Two looks that are at most this far apart belong to one wait for the end of a handler.
-const SAME_WAIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
+/// For how long the return of a handler shows that the process handles faults and goes on.
+const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
+/// During that time: how long a handler must run to count as that of a crash.
+const ROUTINE: Duration = Duration::from_secs(1);
 
 pub(crate) struct CrashWatch {
     pid: u32,
     may_trace: bool,
     tracer: Option<Arc<Tracer>>,
     observed: Arc<Mutex<Observed>>,
-    /// What the last look has found.
-    running: Mutex<Option<Running>>,
+    looks: Mutex<Looks>,
+}
+
+/// What the looks for a running handler have found.
+#[derive(Default)]
+struct Looks {
+    running: Option<Running>,
+    /// When a handler was last seen that has returned since.
+    returned: Option<Instant>,
 }
 
 /// A handler that a look has found running.
@@ -40,7 +49,8 @@ struct Running {
     delivery: Option<u64>,
     /// Copied at once, since a handler that never ends is killed.
     site: Option<Site>,
-    seen_at: Instant,
+    first_seen: Instant,
+    last_seen: Instant,
 }
 
 impl CrashWatch {
@@ -52,7 +62,7 @@ impl CrashWatch {
             stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
         };
         let tracer = (tracing == Tracing::Lasting).then(|| Tracer::attach(pid, observe)).flatten();
-        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, running: Mutex::new(None) }
+        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, looks: Mutex::default() }
     }
 
     pub(crate) fn is_traced(&self) -> bool {
@@ -79,23 +89,16 @@ impl CrashWatch {
         if is_complete && handled.is_empty() {
             return None;
         }
-        let mut running = self.running.lock();
-        let last = running.take().filter(|last| last.seen_at.elapsed() < SAME_WAIT);
-        let tid = last.as_ref().map(|last| last.handler.tid);
-        let search = Search { pid: self.pid, handled, is_complete, last: tid, may_trace: self.may_trace };
-        let Some(handler) = search.run().filter(|handler| !self.may_be_paused_in(handler, deliveries)) else {
+        let mut looks = self.looks.lock();
+        let last = looks.running.as_ref().map(|running| running.handler.tid);
+        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace };
+        let found = search.run().filter(|handler| !self.may_be_paused_in(handler, deliveries));
+        if found.is_none() {
             // A handler that has just returned may have left a fatal signal.
             self.tracer.iter().for_each(|tracer| tracer.catch_up());
-            return None;
-        };
-        let delivery = search.handled.get(&handler.tid).map(|delivery| delivery.number);
-        let site = match last {
-            Some(last) if last.handler == handler && last.delivery == delivery => last.site,
-            // The last handler has returned: the process handles one fault after another, and makes progress.
-            Some(_) => return None,
-            None => Site::of(&handler),
-        };
-        Some(running.insert(Running { handler, delivery, site, seen_at: Instant::now() }).handler.signal)
+        }
+        let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
+        looks.record(found, delivery)
     }
 
     /// Whether the handler may be a harmless one that cannot return only because the process is stopped.
@@ -132,11 +135,26 @@ impl CrashWatch {
             Reason::Killed(signal) => os::CRASH_SIGNALS.contains(signal),
             other => matches!(other, Reason::Exited(_)),
         };
-        let stuck = self.running.lock().take().filter(|running| *reason == Reason::Killed(running.handler.signal));
+        let stuck =
+            self.looks.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
         let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
         let (found, report) = oneshot::channel();
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The wait may have ended.
         io_thread::within(Deadline::after(NAMES), report).await?.ok()
+    }
+}
+
+impl Looks {
+    /// Returns the signal of the handler, unless the process is known to handle one fault after another.
+    fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {
+        let has_returned = |last: &mut Running| found.as_ref() != Some(&last.handler) || last.delivery != delivery;
+        self.returned = self.running.take_if(has_returned).map(|last| last.last_seen).or(self.returned);
+        let (handler, now) = (found?, Instant::now());
+        let new = || Running { site: Site::of(&handler), handler, delivery, first_seen: now, last_seen: now };
+        let running = self.running.get_or_insert_with(new);
+        running.last_seen = now;
+        let is_routine = self.returned.is_some_and(|at| now - at < HABIT) && now - running.first_seen < ROUTINE;
+        (!is_routine).then_some(running.handler.signal)
     }
 }
 
