@@ -8,6 +8,7 @@ mod exchange;
 #[cfg(fuzzing)]
 pub(crate) mod garbage;
 mod graph;
+mod handler;
 mod inspect;
 mod memory;
 mod module;
@@ -29,6 +30,7 @@ mod waits;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 pub(crate) use sample::Sample;
 use sample::{Copied, ThreadSample};
