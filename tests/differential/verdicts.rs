@@ -153,3 +153,20 @@ fn a_crash_has_its_line_after_children_and_handled_faults() {
     ];
     check(&cases.map(|steps| (steps, Watch::Traced)), |steps, ran| ran.failed().says(&[&line(steps)]));
 }
+
+#[peer_test]
+#[ignore = "run by `a_failed_test_names_the_switch_if_tracing_made_a_difference`"]
+async fn fails_beside_a_program() -> peer::Result {
+    let program = ct_peer!(performing(&[variable("STEPS"), "idle hang".to_owned()])).await?;
+    program.input("\n")?;
+    printed(&program, "staying").await;
+    Err("no quorum".into())
+}
+
+#[test]
+fn a_failed_test_names_the_switch_if_tracing_made_a_difference() {
+    for (steps, is_named) in [("wait recv hup", true), ("threads 2", false)] {
+        let text = run(driven!("fails_beside_a_program").env("STEPS", steps).env("PEER_DUMP_DIR", "")).failed().text();
+        assert!(text.contains("no quorum") && text.contains("set PEER_TRACE=0") == is_named, "{text}");
+    }
+}

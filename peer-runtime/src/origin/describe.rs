@@ -151,6 +151,11 @@ impl Snapshot {
         super::footprint::Footprint::of(&self.peer, self.state(), self.at)
     }
 
+    /// Says how tracing may have changed its behaviour.
+    pub(crate) fn tracing_remark(&self) -> Option<String> {
+        Some(format!("`{}`: {}", self.name(), self.peer.process.tracing_remark()?))
+    }
+
     /// Whether it waits for other nodes.
     pub(crate) fn is_at_barrier(&self) -> bool {
         !self.barriers.is_empty()

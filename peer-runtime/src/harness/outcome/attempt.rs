@@ -84,6 +84,12 @@ impl AttemptOutcome {
         self.comments.extend(notes);
     }
 
+    /// Names the peers whose tracing may have contributed to a failure.
+    pub(crate) fn note_tracing(&mut self) {
+        let peers = self.peers.own.iter().chain(&self.peers.of_groups);
+        self.comments.extend(peers.filter_map(|peer| peer.tracing_remark()));
+    }
+
     /// Removes the backtrace of a remote panic from the output if the problem already contains it.
     pub(crate) fn drop_repeated_backtrace(&mut self) {
         let problem = self.problem.as_ref().map(Problem::to_string).unwrap_or_default();

@@ -98,6 +98,7 @@ pub(super) fn run(
     let has_report = !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip);
     if has_report {
         outcome.keep_files(&scope);
+        outcome.note_tracing();
     }
     // What the groups printed during the test matters only if the test failed.
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);

@@ -103,6 +103,7 @@ impl GroupScope {
             ..AttemptOutcome::default()
         });
         outcome.keep_files(&scope);
+        outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome
     }

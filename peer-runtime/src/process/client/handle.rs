@@ -59,6 +59,8 @@ pub(crate) struct Process {
     crash_watch: OnceLock<CrashWatch>,
     /// On another host: where it crashed.
     far_crash: OnceLock<CrashReport>,
+    /// On another host: what the latest examination has said about tracing.
+    far_remark: Mutex<Option<String>>,
     /// How many processes the kernel had killed for lack of memory, when this one was spawned.
     killed_before: u64,
     /// On another host: whether the kernel there has killed this one for that.
@@ -92,6 +94,7 @@ impl Process {
             turn,
             pausing,
             examining: Mutex::default(),
+            far_remark: Mutex::default(),
         }
     }
 
@@ -117,12 +120,11 @@ impl Process {
         }
         // In the order of a crash, so that one that advances meanwhile is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        if self.is_crashing() {
-            // The handler may have returned since the first look.
-            let otherwise = || if self.is_crashing() { Condition::Ending } else { Condition::Suspect };
-            return self.handled_signal().map_or_else(otherwise, Condition::InCrashHandler);
+        if let Some(signal) = self.crash_watch.get().and_then(CrashWatch::handled_signal) {
+            return Condition::InCrashHandler(signal);
         }
-        match processes::is_exiting(self.pid) {
+        let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal) || os::is_dumping_core(self.pid);
+        match is_fatal || processes::is_exiting(self.pid) {
             true => Condition::Ending,
             false if is_suspect => Condition::Suspect,
             false => Condition::Healthy,
@@ -171,23 +173,9 @@ impl Process {
         self.crash_watch.get().is_some_and(CrashWatch::is_traced)
     }
 
-    /// The crash signal in whose handler one of its threads provably is right now.
-    pub(crate) fn handled_signal(&self) -> Option<i32> {
-        self.crash_watch.get().filter(|_| !self.has_ended())?.handled_signal()
-    }
-
-    /// Whether it is certainly ending abnormally, or has a [`handled_signal`](Self::handled_signal).
-    pub(crate) fn is_crashing(&self) -> bool {
-        // In the order in which a crash passes these states.
-        self.handled_signal().is_some()
-            || self.crash_watch.get().is_some_and(CrashWatch::is_fatal)
-            || (self.is_here() && os::is_dumping_core(self.pid))
-    }
-
     /// Says how tracing may have changed its behaviour, and how to turn tracing off.
-    #[allow(dead_code, reason = "for the report of a failed test")]
     pub(crate) fn tracing_remark(&self) -> Option<String> {
-        self.crash_watch.get()?.remark()
+        self.crash_watch.get().map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
 
     /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).
@@ -282,8 +270,11 @@ impl Process {
                 self.keeper_error.get_or_init(|| why);
                 self.lost(Reason::KeeperLost);
             }
-            // The caller may have given up.
-            ProcessEvent::Examined(condition) => drop(self.examining.lock().pop_front().map(|it| it.send(condition))),
+            ProcessEvent::Examined { condition, tracing_remark } => {
+                *self.far_remark.lock() = tracing_remark;
+                // The caller may have given up.
+                let _ = self.examining.lock().pop_front().map(|waiter| waiter.send(condition));
+            }
             ProcessEvent::Paused { turn, errno } => {
                 if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
                     // The caller may have given up.

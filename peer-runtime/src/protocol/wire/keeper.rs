@@ -109,7 +109,7 @@ pub(crate) enum ProcessEvent {
     /// Its keeper has failed with this error, and kills it. Takes the place of `Exited`.
     KeeperFailed(String),
     /// The answer to `Examine`.
-    Examined(Condition),
+    Examined { condition: Condition, tracing_remark: Option<String> },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

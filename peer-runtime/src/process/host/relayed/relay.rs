@@ -176,7 +176,10 @@ impl Relay {
                 match request {
                     // The relay holds and releases its processes itself.
                     ProcessRequest::Release => {}
-                    ProcessRequest::Examine => self.report(id, ProcessEvent::Examined(process.condition())),
+                    ProcessRequest::Examine => {
+                        let (condition, tracing_remark) = (process.condition(), process.tracing_remark());
+                        self.report(id, ProcessEvent::Examined { condition, tracing_remark });
+                    }
                     ProcessRequest::Kill => process.kill(),
                     ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
                     ProcessRequest::Pause { turn } => self.change(id, turn, async move { process.pause().await }),
