@@ -12,6 +12,7 @@ macro_rules! pages {
 pages! {
     getting_started: "getting-started.md"
     calls: "calls.md"
+    crashes: "crashes.md"
     programs: "programs.md"
     reading: "reading.md"
     groups: "groups.md"
