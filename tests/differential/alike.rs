@@ -136,3 +136,19 @@ async fn beside_a_wait_for_any_child() {
 fn a_wait_for_any_child_in_the_test_freezes_no_peer() {
     run(&mut driven!("beside_a_wait_for_any_child")).passed();
 }
+
+#[tokio::test]
+#[ignore = "run by `a_test_that_forbids_tracing_later_freezes_no_peer`"]
+async fn after_tracing_is_forbidden() {
+    use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, apply_filter_all_threads};
+    let peer = traced(&["threads 10".to_owned()]).await;
+    let (rules, refuse) = ([(libc::SYS_ptrace, Vec::new())].into(), SeccompAction::Errno(libc::EPERM.unsigned_abs()));
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into().unwrap());
+    apply_filter_all_threads(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
+    assert_eq!(output(&peer).await, ["ready", "10 threads", "done"]);
+}
+
+#[test]
+fn a_test_that_forbids_tracing_later_freezes_no_peer() {
+    run(&mut driven!("after_tracing_is_forbidden")).passed();
+}

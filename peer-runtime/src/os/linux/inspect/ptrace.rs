@@ -145,7 +145,8 @@ impl Stop {
     }
 
     /// Lets the thread go on with what it would do without a tracer: it receives its signal, or stays in a job-control stop.
-    pub(super) fn resume(self, how: Resume) {
+    /// Returns false if the kernel refuses the request, as it does under a seccomp filter that was added later.
+    pub(super) fn resume(self, how: Resume) -> bool {
         let how = match (how, self.cause) {
             (Resume::Untraced, _) => libc::PTRACE_DETACH,
             (_, StopCause::JobControl) => libc::PTRACE_LISTEN,
@@ -154,7 +155,8 @@ impl Stop {
         };
         let signal = if let StopCause::Signal(signal) = self.cause { signal } else { 0 };
         // SAFETY: these requests take a number. They fail if the thread was killed meanwhile.
-        unsafe { request(how, self.tid, signal as usize) };
+        let is_resumed = unsafe { request(how, self.tid, signal as usize) };
+        is_resumed || io::Error::last_os_error().raw_os_error() == Some(libc::ESRCH)
     }
 }
 

@@ -42,6 +42,8 @@ pub(super) struct Session {
     is_held: bool,
     /// Whether each thread is detached at its next stop.
     is_leaving: bool,
+    /// Whether the kernel has begun to refuse requests. Then only the end of the tracing thread lets the process go on.
+    is_refused: bool,
     /// Whether no thread has stopped since the last round.
     is_quiet: bool,
     /// The signals that have arrived since the last round.
@@ -76,15 +78,28 @@ impl Session {
 
     /// A session for one [`halt`](Self::halt).
     pub(super) fn brief(pid: u32) -> Self {
-        let (threads, repeats, started, lasting, rest_ends) = Default::default();
+        let (threads, repeats, started, lasting, rest_ends, is_refused) = Default::default();
         let (is_held, is_leaving, is_quiet) = (false, true, false);
-        Self { pid, started, lasting, threads, repeats, is_held, is_leaving, is_quiet, signals: 0, rest_ends, turn: 0 }
+        Self {
+            pid,
+            started,
+            lasting,
+            threads,
+            repeats,
+            is_held,
+            is_leaving,
+            is_refused,
+            is_quiet,
+            signals: 0,
+            rest_ends,
+            turn: 0,
+        }
     }
 
     /// Handles stops and requests until the process has ended, or the tracer has left it.
     pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<HaltRequest>) {
         let (mut next_round, mut alarm_at) = (Instant::now() + ROUND, None);
-        loop {
+        while !self.is_refused {
             let now = Instant::now();
             if next_round <= now {
                 // The end of this thread detaches the idle threads without waking them.
@@ -231,7 +246,7 @@ impl Session {
             self.leave(None);
         }
         if self.repeats.contains_key(&stop.tid) {
-            stop.resume(Resume::ToCall);
+            self.resume(stop, Resume::ToCall);
         } else if self.is_leaving {
             self.detach(stop);
         } else if has_many_faults {
@@ -240,7 +255,7 @@ impl Session {
             self.note(Difference::ManyFaults);
             self.detach(stop);
         } else {
-            stop.resume(Resume::Freely);
+            self.resume(stop, Resume::Freely);
         }
     }
 
@@ -322,7 +337,14 @@ impl Session {
 
     fn detach(&mut self, stop: Stop) {
         self.forget(stop.tid);
-        stop.resume(Resume::Untraced);
+        self.resume(stop, Resume::Untraced);
+    }
+
+    fn resume(&mut self, stop: Stop, how: Resume) {
+        if !stop.resume(how) {
+            self.is_refused = true;
+            self.leave(None);
+        }
     }
 
     fn forget(&mut self, tid: u32) {
