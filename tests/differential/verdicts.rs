@@ -3,7 +3,7 @@
 use peer::prelude::*;
 use support::*;
 
-use crate::{performing, status};
+use crate::performing;
 
 const SEGV: &str = "killed by signal 11 (SIGSEGV)";
 const ABRT: &str = "killed by signal 6 (SIGABRT)";
@@ -31,9 +31,7 @@ async fn unnoticed() -> peer::Result {
     let program = ct_peer!(options.own_dir(true)).await?;
     program.input("\n")?;
     let process = format!("/proc/{}", program.os_pid().unwrap());
-    // In an untraced thread that runs, a handler with `SA_NODEFER` gives no reason for a look.
-    let is_settled = || !steps.contains("hang nodefer") || status(&program).contains("State:\tS");
-    let stays = || program.output().iter().any(|line| line.text() == "staying") && is_settled();
+    let stays = || program.output().iter().any(|line| line.text() == "staying");
     Ok(eventually(DEADLINE, || async { stays() || !std::fs::exists(&process).unwrap() }).await?)
 }
 
@@ -131,6 +129,7 @@ fn a_handler_that_does_not_end_is_a_crash() {
         "handle hang masked, fault 1",
         "handle hang masked, abort",
         "handle return, fault 5000, handle hang, fault 1",
+        "handle spin nodefer resethand siginfo, fault 1",
     ];
     for watch in [Watch::Traced, Watch::Foreign] {
         check(&[&cases.map(|steps| (steps, watch))[..], &[("handle spin, fault 1", watch)]].concat(), is_stuck);

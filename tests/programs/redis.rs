@@ -141,3 +141,18 @@ async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
     says(last_words(&server).await, &["bye bye"]);
     Ok(())
 }
+
+/// redis handles its crash with `SA_NODEFER`, and computes a long report.
+#[peer_test]
+async fn a_kill_does_not_hide_a_crash_that_redis_is_still_reporting() -> peer::Result {
+    let (folder, port) = (Folder::new(), peer::free_port()?);
+    let server =
+        ct_peer!(redis(&folder, port).arg("--enable-debug-command").arg("yes").ready(Ready::Line("Ready to accept")))
+            .await?;
+    let mut client = Client::connect(port)?;
+    client.0.get_mut().write_all(b"DEBUG SEGFAULT\r\n")?;
+    server.wait_for_line("BUG REPORT START").timeout(DEADLINE).await?;
+    assert_eq!(server.kill().await.unwrap_err().down_reason(), Some(&Reason::Killed(11)));
+    assert_eq!(server.gone().await, Reason::Killed(11));
+    Ok(())
+}

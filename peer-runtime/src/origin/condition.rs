@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::incarnation::Incarnation;
 use crate::os;
-use crate::protocol::wire::keeper::Condition;
+use crate::protocol::wire::keeper::{Condition, Look};
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 
@@ -13,12 +13,12 @@ use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// Completes when the process is healthy, or has seemed to be ending for [`LOOK_AT_CRASH`]. Usually its exit comes first.
-pub(super) async fn examine(peer: &Incarnation) -> Condition {
+pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     // The console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
     let deadline = Deadline::after(LOOK_AT_CRASH);
     loop {
-        let condition = record(peer, peer.process.ask_condition().await);
+        let condition = record(peer, peer.process.ask_condition(look).await);
         if condition == Condition::Healthy || deadline.left().is_zero() {
             return condition;
         }
@@ -29,7 +29,7 @@ pub(super) async fn examine(peer: &Incarnation) -> Condition {
 /// Looks once, from any thread, and returns whether the process seems to be ending. If so, its end is dated no later
 /// than now.
 pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
-    record(peer, peer.process.condition()) != Condition::Healthy
+    record(peer, peer.process.condition(Look::Gentle)) != Condition::Healthy
 }
 
 /// Adds what the origin knows to the condition of the process, and records since when it is not healthy.

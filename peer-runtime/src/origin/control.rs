@@ -248,8 +248,9 @@ impl Control {
         let peer = Arc::clone(&self.peer);
         match action {
             Action::ReportStart => self.started(),
-            Action::Examine => {
-                waits.examination = Some(Box::pin(async move { Event::Examined(condition::examine(&peer).await) }));
+            Action::Examine(look) => {
+                waits.examination =
+                    Some(Box::pin(async move { Event::Examined(condition::examine(&peer, look).await) }));
             }
             // Fails if the caller has given up.
             Action::Confirm => drop(waits.confirmations.pop_front().map(|waiter| waiter.send(()))),

@@ -11,7 +11,7 @@ use crate::api::options::Signal;
 use crate::api::verdict::{self, Ending, Requests, StopRequest};
 use crate::diag::caveat::Escalation;
 use crate::diag::reason::Reason;
-use crate::protocol::wire::keeper::Condition;
+use crate::protocol::wire::keeper::{Condition, Look};
 use crate::util::timeouts::KILLED;
 
 /// From a request to stop, or from SIGKILL, until the first check of a process that has not ended.
@@ -72,7 +72,7 @@ pub(super) enum Event {
 pub(super) enum Action {
     ReportStart,
     /// Find out whether the process is ending, and wait a while for its exit if it seems to be.
-    Examine,
+    Examine(Look),
     /// Answer the oldest [`Request::Confirm`].
     Confirm,
     Signal(Signal),
@@ -164,7 +164,15 @@ impl StateMachine {
 
     fn enqueue(&mut self, request: Request) -> Vec<Action> {
         self.queue.push_back(request);
-        Vec::from_iter((self.queue.len() == 1).then_some(Action::Examine))
+        Vec::from_iter(self.examine_next().filter(|_| self.queue.len() == 1))
+    }
+
+    fn examine_next(&self) -> Option<Action> {
+        Some(Action::Examine(match self.queue.front()? {
+            // A healthy server goes on after these signals.
+            Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => Look::Gentle,
+            _ => Look::Thorough,
+        }))
     }
 
     fn examined(&mut self, condition: Condition) -> Vec<Action> {
@@ -174,8 +182,7 @@ impl StateMachine {
             // A suspicion that has led to no exit is not a crash.
             Condition::Healthy | Condition::Suspect => {
                 let mut actions = self.queue.pop_front().map(|request| self.deliver(request)).unwrap_or_default();
-                let has_more = !self.queue.is_empty() && !matches!(self.phase, Phase::Killing { .. });
-                actions.extend(has_more.then_some(Action::Examine));
+                actions.extend(self.examine_next().filter(|_| !matches!(self.phase, Phase::Killing { .. })));
                 return actions;
             }
         };

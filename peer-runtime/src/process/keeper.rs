@@ -121,7 +121,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                 ToKeeper::Process { tag, request } => match request {
                     ProcessRequest::Release => supervisor.release(tag),
                     // On this machine the origin looks at its processes itself.
-                    ProcessRequest::Examine => {}
+                    ProcessRequest::Examine(_) => {}
                     ProcessRequest::Kill => supervisor.kill(tag),
                     ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal.native()),
                     ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),

@@ -8,6 +8,7 @@ const GRACE: Duration = Duration::from_secs(7);
 const ABORTED: Reason = Reason::Killed(6);
 const WAITED: Event = Event::Waited { is_suspended: false, is_ending: false };
 const HEALTHY: Event = Event::Examined(Condition::Healthy);
+const EXAMINE: Action = Action::Examine(Look::Thorough);
 const KILL: [Action; 2] = [Action::Kill, Action::Wait(FIRST_CHECK)];
 const ENDING_REQUESTS: [Request; 4] =
     [Request::Stop(Reason::Stopped), Request::Stop(Reason::ScopeEnded), Request::Kill, Request::Signal(Signal::Kill)];
@@ -30,7 +31,7 @@ fn running() -> StateMachine {
 impl StateMachine {
     /// Makes a request of a healthy process.
     fn grant(&mut self, request: Request) -> Vec<Action> {
-        assert_eq!(self.handle(Event::Requested(request)), [Action::Examine]);
+        assert_eq!(self.handle(Event::Requested(request)), [EXAMINE]);
         self.handle(HEALTHY)
     }
 
@@ -100,9 +101,9 @@ fn a_suspicion_without_an_exit_is_no_crash() {
 #[test]
 fn requests_are_delivered_in_order_each_after_its_own_examination() {
     let mut machine = running();
-    assert_eq!(machine.handle(Event::Requested(Request::Signal(Signal::Hup))), [Action::Examine]);
+    assert_eq!(machine.handle(Event::Requested(Request::Signal(Signal::Hup))), [Action::Examine(Look::Gentle)]);
     assert_eq!(machine.handle(Event::Requested(Request::Confirm)), []);
-    assert_eq!(machine.handle(HEALTHY), [Action::Signal(Signal::Hup), Action::Examine]);
+    assert_eq!(machine.handle(HEALTHY), [Action::Signal(Signal::Hup), EXAMINE]);
     assert_eq!(machine.handle(HEALTHY), [Action::Confirm]);
 }
 
@@ -112,7 +113,7 @@ fn a_stop_that_takes_too_long_escalates() {
         let mut machine = StateMachine::stopping(why.clone());
         assert_eq!(machine.handle(Event::LinkLost), []);
         assert_eq!(machine.handle(WAITED), [Action::Wait(GRACE - FIRST_CHECK)]);
-        assert_eq!(machine.handle(WAITED), [Action::Examine]);
+        assert_eq!(machine.handle(WAITED), [EXAMINE]);
         assert_eq!(machine.handle(HEALTHY)[..2], [Action::ReportEscalation(Escalation::Overdue(GRACE)), Action::Kill]);
         let ending = machine.end(SIGKILL);
         assert_eq!((ending.reason(), ending.cause()), (&why, cause));
@@ -194,7 +195,7 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
             };
             for action in event.map(|event| machine.handle(event)).unwrap_or_default() {
                 match action {
-                    Action::Examine => assert!(examination.replace(HEALTHY).is_none(), "seed {seed}"),
+                    Action::Examine(_) => assert!(examination.replace(HEALTHY).is_none(), "seed {seed}"),
                     Action::AskToStop(_) => wait = Some(Event::Asked(random.random())),
                     Action::Wait(_) => wait = Some(WAITED),
                     Action::End { .. } => ends += 1,

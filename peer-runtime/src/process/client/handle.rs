@@ -21,7 +21,7 @@ use crate::os;
 use crate::os::crash_notice::CrashReport;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
-use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, ProcessEvent, ProcessRequest};
+use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
@@ -114,13 +114,13 @@ impl Process {
 
     /// Whether the process itself is ending or has ended. On this machine it asks the kernel, which knows before the
     /// keeper does.
-    pub(crate) fn condition(&self) -> Condition {
+    pub(crate) fn condition(&self, look: Look) -> Condition {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
         }
         // In the order of a crash, so that one that advances meanwhile is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        if let Some(signal) = self.crash_watch.get().and_then(CrashWatch::handled_signal) {
+        if let Some(signal) = self.crash_watch.get().and_then(|watch| watch.handled_signal(look)) {
             return Condition::InCrashHandler(signal);
         }
         let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal) || os::is_dumping_core(self.pid);
@@ -132,13 +132,13 @@ impl Process {
     }
 
     /// Like [`condition`](Self::condition), but on another host it asks the relay.
-    pub(crate) async fn ask_condition(&self) -> Condition {
+    pub(crate) async fn ask_condition(&self, look: Look) -> Condition {
         if self.is_here() || self.has_ended() {
-            return self.condition();
+            return self.condition(look);
         }
         let (sender, answer) = oneshot::channel();
         self.examining.lock().push_back(sender);
-        self.keeper.request(self.tag, ProcessRequest::Examine);
+        self.keeper.request(self.tag, ProcessRequest::Examine(look));
         io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Healthy)
     }
 

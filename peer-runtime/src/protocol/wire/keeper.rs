@@ -44,7 +44,17 @@ pub(crate) enum ProcessRequest {
     /// Continues a process that is held since its spawn.
     Release,
     /// Only for a relay, which answers with `Examined`.
-    Examine,
+    Examine(Look),
+}
+
+/// How much a look for a crash may disturb a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Look {
+    /// Stops only a thread that shows a sign of a crash.
+    Gentle,
+    /// Also stops the running threads of an untraced process for a moment. That can interrupt a system call, so it is for
+    /// a process that is about to be ended or paused.
+    Thorough,
 }
 
 /// Whether a process that has no exit status yet is ending.

@@ -3,6 +3,7 @@
 use super::tracing::Tracing;
 use crate::diag::reason::Reason;
 use crate::os::crash_notice::CrashReport;
+use crate::protocol::wire::keeper::Look;
 
 #[derive(Debug)]
 pub(crate) struct CrashWatch;
@@ -24,7 +25,7 @@ impl CrashWatch {
         false
     }
 
-    pub(crate) fn handled_signal(&self) -> Option<i32> {
+    pub(crate) fn handled_signal(&self, _: Look) -> Option<i32> {
         None
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::observed::Delivery;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Inspected, ThreadStatus, tracer};
+use crate::protocol::wire::keeper::Look;
 use crate::stacks::{self, Handler, InHandler};
 use crate::util::timeouts::{Deadline, STOP_POLL};
 
@@ -21,6 +22,7 @@ pub(super) struct Search {
     /// The thread in which the last search has found a handler.
     pub(super) last: Option<u32>,
     pub(super) may_trace: bool,
+    pub(super) look: Look,
 }
 
 impl Search {
@@ -46,7 +48,8 @@ impl Search {
                 }
                 // The thread may have woken up while its stack was read.
                 Some(InHandler::No) if self.last != Some(tid) => {}
-                None if !is_suspect(tid) => {}
+                // A handler with `SA_NODEFER` that computes, such as that of Redis, shows no sign from outside.
+                None if self.look == Look::Gentle && !is_suspect(tid) => {}
                 _ => unclear.push(tid),
             }
         }

@@ -15,6 +15,7 @@ use crate::os::crash_notice::CrashReport;
 use crate::os::processes::{self, Seen};
 use crate::os::tracer::{Difference, Tracer};
 use crate::os::{self, Stop, StopCause};
+use crate::protocol::wire::keeper::Look;
 use crate::stacks::Handler;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
@@ -80,7 +81,7 @@ impl CrashWatch {
     }
 
     /// The signal of a crash whose handler is running.
-    pub(crate) fn handled_signal(&self) -> Option<i32> {
+    pub(crate) fn handled_signal(&self, look: Look) -> Option<i32> {
         let is_complete = self.tracer.as_ref().is_some_and(|tracer| !tracer.facts().has_gaps);
         let (handled, deliveries) = {
             let observed = self.observed.lock();
@@ -91,7 +92,7 @@ impl CrashWatch {
         }
         let mut looks = self.looks.lock();
         let last = looks.running.as_ref().map(|running| running.handler.tid);
-        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace };
+        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, look };
         let found = search.run().filter(|handler| !self.may_be_paused_in(handler, deliveries));
         if found.is_none() {
             // A handler that has just returned may have left a fatal signal.

@@ -176,8 +176,8 @@ impl Relay {
                 match request {
                     // The relay holds and releases its processes itself.
                     ProcessRequest::Release => {}
-                    ProcessRequest::Examine => {
-                        let (condition, tracing_remark) = (process.condition(), process.tracing_remark());
+                    ProcessRequest::Examine(look) => {
+                        let (condition, tracing_remark) = (process.condition(look), process.tracing_remark());
                         self.report(id, ProcessEvent::Examined { condition, tracing_remark });
                     }
                     ProcessRequest::Kill => process.kill(),
