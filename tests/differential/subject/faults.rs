@@ -23,6 +23,7 @@ pub(crate) fn handle(how: &str, flags: &[&str]) {
         "jump" => jump,
         "hang" => hang,
         "spin" => spin,
+        "deep" => hang_deep,
         "abort" => abort,
         "delegate" => {
             std::thread::spawn(|| {
@@ -52,6 +53,13 @@ pub(crate) fn handle(how: &str, flags: &[&str]) {
             libc::sigaction(signal, &raw const action, null_mut());
         }
     }
+}
+
+/// Uses as much stack as a crash reporter with a large buffer.
+extern "C" fn hang_deep(signal: c_int) {
+    let buffer = [0_u8; 1 << 20];
+    std::hint::black_box(&buffer);
+    hang(signal);
 }
 
 /// Writes to a protected page `count` times.

@@ -3,13 +3,15 @@
 //! A blocked signal proves nothing, and neither does a signal frame on the stack: it stays there after its handler has
 //! returned or jumped out. The proof is that the calls of the thread lead back to that frame.
 
-use super::sample::{Sample, ThreadSample};
+use super::sample::{Sample, ThreadSample, end_of_stack};
 use super::unwind;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, Registers, SignalFrame, ThreadStatus};
+use crate::os::{self, Inspected, Registers, SignalFrame, ThreadStatus};
 
-/// The most stack that a handler may use and still be found, in bytes.
-const HANDLER_STACK: usize = 96 << 10;
+/// The stack that most handlers use, in bytes.
+const USUAL_STACK: usize = 96 << 10;
+/// The most that a deep search reads. The handler of Redis has a buffer of 1 MiB.
+const DEEP_STACK: u64 = 8 << 20;
 
 /// A running handler of a crash signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,9 +29,21 @@ pub(crate) enum InHandler {
 }
 
 /// Examines a thread that does not run. `delivered` is the latest crash signal that a tracer has seen it receive, and where.
-pub(crate) fn in_handler(tid: u32, registers: FrameRegisters, delivered: Option<(i32, FrameRegisters)>) -> InHandler {
+/// Unless `is_deep`, a handler that uses much stack is not found.
+pub(crate) fn in_handler(
+    tid: u32,
+    registers: FrameRegisters,
+    delivered: Option<(i32, FrameRegisters)>,
+    is_deep: bool,
+) -> InHandler {
     let start = registers[1];
-    let stack = os::read_memory(tid, start, HANDLER_STACK);
+    let mut stack = os::read_memory(tid, start, USUAL_STACK);
+    if is_deep
+        && stack.len() == USUAL_STACK
+        && let Some(end) = Inspected(tid).mappings().ok().and_then(|maps| end_of_stack(&maps, start))
+    {
+        stack = os::read_memory(tid, start, (end - start).min(DEEP_STACK) as usize);
+    }
     let frames = SignalFrame::all(tid, start, &stack);
     let Some(status) = frames.first().and_then(|_| ThreadStatus::read(tid)) else { return InHandler::No };
     let handler = |frame: &SignalFrame| {

@@ -164,7 +164,7 @@ impl ThreadSample {
 
 /// Where the stack with this address ends, in the text of `/proc/PID/maps`. After a stack overflow, the address is in the
 /// mapping below the stack, which guards it.
-fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
+pub(super) fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
     let number = |text| u64::from_str_radix(text, 16).ok();
     let mappings = maps.lines().filter_map(|line| {
         let (range, rest) = line.split_once(' ')?;

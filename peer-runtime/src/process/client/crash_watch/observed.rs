@@ -88,7 +88,7 @@ impl Observed {
 
     /// A handler ends the process with `abort`, `_exit` or `raise`. The place of its signal is that of the crash.
     fn site_of_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Site> {
-        match stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place)) {
+        match stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place), true) {
             InHandler::Yes(handler) => Site::of(&handler),
             InHandler::No | InHandler::Unknown => None,
         }

@@ -82,6 +82,11 @@ impl Search {
     }
 
     fn examine(&self, tid: u32, registers: FrameRegisters) -> InHandler {
-        stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place))
+        stacks::in_handler(
+            tid,
+            registers,
+            self.handled.get(&tid).map(Delivery::place),
+            self.look == Look::Thorough || self.last == Some(tid),
+        )
     }
 }
