@@ -110,8 +110,9 @@ fn a_fault_that_was_handled_is_no_crash() {
 
 #[test]
 fn a_program_that_handles_one_fault_after_another_is_healthy() {
-    let steps = "handle slowly, fault 100000";
-    check(&[(steps, Watch::Traced), (steps, Watch::Foreign)], is_healthy);
+    for steps in ["handle slowly, fault 100000", "handle slowly, fault alike"] {
+        check(&[(steps, Watch::Traced), (steps, Watch::Foreign)], is_healthy);
+    }
 }
 
 #[test]

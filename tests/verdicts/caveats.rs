@@ -93,13 +93,15 @@ async fn idle_disks(nodes: Nodes) -> peer::Result {
     nodes[2].call(write, ("log".into(), libc::O_DSYNC, false)).await?;
     nodes[2].power_off().await?;
 
-    // Each fault of this node meets something.
+    // Each fault of this node meets something, and repeating it is no new fault.
     nodes[3].power_off().await?;
     nodes[3].restart().await?;
     nodes[3].disk().fail_syncs().await?;
     assert!(!nodes[3].call(write, ("rows".into(), 0, true)).await?);
+    nodes[3].disk().fail_syncs().await?;
     nodes[3].disk().fill().await?;
     assert!(!nodes[3].call(write, ("rows".into(), 0, false)).await?);
+    nodes[3].disk().fill().await?;
     nodes[3].power_off().await?;
     Ok(())
 }

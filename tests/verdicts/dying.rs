@@ -24,7 +24,21 @@ pub(crate) fn await_death(port: u16) {
             unsafe { libc::signal(libc::SIGSEGV, report_slowly as *const () as usize) };
             fault();
         }
+        Ok(b'p') => {
+            let _server = EndsSlowly(test);
+            panic!("no quorum");
+        }
         _ => {}
+    }
+}
+
+/// Tells the test that its thread unwinds, and takes its time.
+struct EndsSlowly(TcpStream);
+
+impl Drop for EndsSlowly {
+    fn drop(&mut self) {
+        self.0.write_all(b"p").unwrap();
+        std::thread::park_timeout(std::time::Duration::from_millis(200));
     }
 }
 

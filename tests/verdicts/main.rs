@@ -12,6 +12,7 @@ mod consumed;
 mod dying;
 mod matrix;
 mod operations;
+mod panics;
 mod subject;
 
 use peer::prelude::*;

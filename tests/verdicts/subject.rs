@@ -25,6 +25,8 @@ pub(crate) enum Death {
     /// Erlang writes its crash dump instead.
     SlowHandler,
     OutsideKill,
+    /// A panic with a slow destructor. It ends only the kinds `Exec` and `Program`, whose main thread panics.
+    Panic,
 }
 
 pub(crate) const RUST_KINDS: [Kind; 4] = [Kind::Node, Kind::Exec, Kind::Program, Kind::Remote];
@@ -40,6 +42,7 @@ impl Death {
             Self::SlowHandler if kind == Kind::Erlang => Reason::Exited(1),
             Self::Segfault | Self::SlowHandler => Reason::Killed(11),
             Self::OutsideKill => Reason::Killed(9),
+            Self::Panic => Reason::Exited(101),
         }
     }
 }
@@ -122,6 +125,7 @@ impl Subject {
             Death::Abort => b'a',
             Death::Segfault => b's',
             Death::SlowHandler => b'h',
+            Death::Panic => b'p',
         };
         trigger.connection.write_all(&[way]).await?;
         if is_erlang && death == Death::SlowHandler {

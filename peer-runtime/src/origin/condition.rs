@@ -16,9 +16,18 @@ const LOOK_AGAIN: Duration = Duration::from_millis(10);
 pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     // The console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
-    let deadline = Deadline::after(LOOK_AT_CRASH);
+    let (mut deadline, mut has_seen_handler) = (Deadline::after(LOOK_AT_CRASH), false);
     loop {
-        let condition = record(peer, peer.process.ask_condition(look).await);
+        let of_process = peer.process.ask_condition(look).await;
+        if !peer.process.is_here() {
+            // Output may have arrived together with the answer of the relay.
+            io_thread::arrived().await;
+        }
+        let condition = record(peer, of_process);
+        // A handler gets its whole time, even if another sign has come first.
+        if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
+            deadline = Deadline::after(LOOK_AT_CRASH);
+        }
         if condition == Condition::Healthy || deadline.left().is_zero() {
             return condition;
         }
@@ -59,4 +68,5 @@ fn is_suspect(peer: &Incarnation) -> bool {
         || peer.erlang.dump().is_some()
         || peer.link.is_in_doubt.load(Ordering::Acquire)
         || peer.console.tail().is_about_to_abort()
+        || peer.console.printed_within(LOOK_AT_CRASH).has_panic_of_main()
 }

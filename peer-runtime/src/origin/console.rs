@@ -1,7 +1,7 @@
 //! The console of one process: keeps what it prints, wakes readers, and passes the text on to the owner.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -45,7 +45,11 @@ impl Console {
     }
 
     pub(super) fn tail(&self) -> Tail {
-        self.output.lock().tail()
+        self.output.lock().tail(Duration::ZERO)
+    }
+
+    pub(super) fn printed_within(&self, age: Duration) -> Tail {
+        self.output.lock().tail(self.since.elapsed().saturating_sub(age))
     }
 
     /// The last lines, for an error.

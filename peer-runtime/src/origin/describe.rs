@@ -13,7 +13,6 @@ use super::kind::PeerKind;
 use super::pending_calls::CallInFlight;
 use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::util::sanitize;
 use crate::util::timeouts::{self, Deadline};
@@ -113,10 +112,10 @@ impl Snapshot {
         is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
     }
 
-    /// Whether it is the peer `name`, and its process of the time `at` went down without a `stop`, or was restarted.
-    pub(crate) fn ended_by_itself(&self, name: &str, at: Instant) -> bool {
-        let is_down = || matches!(self.state(), PeerState::Down(reason) if reason != Reason::Stopped);
-        &*self.peer.identity.name == name && (at < self.peer.identity.since || is_down())
+    /// Whether it is the peer `name`, and its process of the time `at` has crashed.
+    pub(crate) fn crashed_after(&self, name: &str, at: Instant) -> bool {
+        &*self.peer.identity.name == name
+            && if at < self.peer.identity.since { self.peer.history.crashed_after(at) } else { self.peer.has_crashed() }
     }
 
     pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {

@@ -118,10 +118,10 @@ impl Output {
         }
     }
 
-    /// The newest output, for reports.
-    pub(super) fn tail(&self) -> Tail {
+    /// The newest output, from the time `from` of the console on.
+    pub(super) fn tail(&self, from: Duration) -> Tail {
         let mut tail = Tail::default();
-        self.0.iter().for_each(|piece| tail.push(&piece.bytes));
+        self.0.iter().filter(|piece| piece.time >= from).for_each(|piece| tail.push(&piece.bytes));
         tail
     }
 }

@@ -68,6 +68,14 @@ impl History {
         old.into_iter().rev().take(KEPT - all.len()).for_each(|activity| all.push_front(activity));
     }
 
+    /// Whether the earlier process that ran at this time has crashed.
+    pub(super) fn crashed_after(&self, at: Instant) -> bool {
+        let all = self.newest.lock();
+        let boot = all.iter().rposition(|activity| matches!(activity.kind, ActivityKind::Boot) && activity.since <= at);
+        let mut kinds = all.iter().skip(boot.unwrap_or_default()).map(|activity| activity.kind);
+        matches!(kinds.find(|kind| matches!(kind, ActivityKind::End | ActivityKind::Crash)), Some(ActivityKind::Crash))
+    }
+
     pub(super) fn all(&self) -> Vec<Activity> {
         self.newest.lock().iter().cloned().collect()
     }

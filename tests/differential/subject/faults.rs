@@ -79,6 +79,18 @@ pub(crate) fn fault(count: u32) {
     println!("{} faults", HANDLED.load(Relaxed));
 }
 
+/// Faults for ever, each time with the same registers, so that all signal frames are equal.
+pub(crate) fn fault_alike() {
+    unsafe {
+        let page = libc::mmap(null_mut(), PAGE, libc::PROT_NONE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS, -1, 0);
+        GUARDED.store(page, Relaxed);
+        loop {
+            libc::mprotect(page, PAGE, libc::PROT_NONE);
+            *page.cast::<u32>() = 1;
+        }
+    }
+}
+
 pub(crate) fn block_signals() {
     unsafe {
         let mut set: libc::sigset_t = zeroed();

@@ -16,6 +16,7 @@ fn main() {
             ["wait", call, noise] => waits::wait(call, noise),
             ["transfer", call] => waits::transfer(call),
             ["handle", how, ref flags @ ..] => faults::handle(how, flags),
+            ["fault", "alike"] => faults::fault_alike(),
             ["fault", count] => faults::fault(count.parse().unwrap()),
             ["abort"] => std::process::abort(), // abort
             ["block"] => faults::block_signals(),

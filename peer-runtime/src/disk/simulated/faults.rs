@@ -68,14 +68,17 @@ impl Faults {
     }
 
     pub(super) fn set_sync(&mut self, fault: Option<SyncFault>) {
-        self.sync.take().inspect(|(_, band)| band.end());
+        let before = self.sync.take().inspect(|(_, band)| band.end()).map(|(fault, _)| fault);
         let text = fault.map(|fault| match fault {
             SyncFault::Hold => "syncs are held".to_owned(),
             SyncFault::Delay(delay) => format!("syncs take {}", display(delay)),
             SyncFault::Fail => "syncs fail".to_owned(),
         });
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
-        self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
+        // The same fault again is not a second one.
+        if fault != before {
+            self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
+        }
     }
 
     pub(super) fn met_sync(&mut self) {
@@ -97,6 +100,9 @@ impl Faults {
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
+        if is_full == self.is_full() {
+            return;
+        }
         self.full.take().inspect(FaultBand::end);
         self.full = is_full.then(|| self.begin(FULL));
         self.no_write = is_full.then(|| self.raise(Doubt::NoWrite(format!("{}: {FULL}", self.peer))));

@@ -328,12 +328,12 @@ fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
 /// How many panics are noted for a test that passes.
 const PANICS: usize = 5;
 
-/// Adds notes for panics in nodes that ran on, if the test passes and no caller received the panic.
+/// Adds notes for panics that no crash has followed, if the test passes and no caller received the panic.
 fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
         let own = &outcome.peers.own;
         let mut panics = scope.unknown_panics();
-        panics.retain(|panic| !own.iter().any(|peer| peer.ended_by_itself(&panic.node, panic.at)));
+        panics.retain(|panic| !own.iter().any(|peer| peer.crashed_after(&panic.node, panic.at)));
         for panic in panics.iter().take(PANICS) {
             outcome.comments.push(panic.to_string());
             sink.note(&test.path(), Note::Caveat(panic.to_string()));

@@ -5,6 +5,8 @@ mod none;
 #[cfg(stacks)]
 mod observed;
 #[cfg(stacks)]
+mod running;
+#[cfg(stacks)]
 mod search;
 #[cfg(stacks)]
 mod traced;

@@ -120,14 +120,15 @@ impl Process {
         }
         // In the order of a crash, so that one that advances meanwhile is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        if let Some(signal) = self.crash_watch.get().and_then(|watch| watch.handled_signal(look)) {
-            return Condition::InCrashHandler(signal);
+        let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(look));
+        if matches!(of_handler, Condition::InCrashHandler(_)) {
+            return of_handler;
         }
         let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal) || os::is_dumping_core(self.pid);
         match is_fatal || processes::is_exiting(self.pid) {
             true => Condition::Ending,
             false if is_suspect => Condition::Suspect,
-            false => Condition::Healthy,
+            false => of_handler,
         }
     }
 

@@ -97,7 +97,14 @@ impl Call {
 impl Call {
     /// Negative outside of a system call.
     pub(super) fn number(&self) -> i64 {
-        self.0.orig_rax.cast_signed()
+        // The instruction `syscall` leaves its return address in `rcx`. The kernel changes `rip` when it prepares a restart or
+        // a handler, and `rax` then holds no result, although `orig_rax` still names the call.
+        if self.0.rip == self.0.rcx { self.0.orig_rax.cast_signed() } else { -1 }
+    }
+
+    /// The instruction and the stack pointer.
+    pub(super) fn place(&self) -> [u64; 2] {
+        [self.0.rip, self.0.rsp]
     }
 
     pub(super) fn arguments(&self) -> [u64; 6] {
@@ -128,6 +135,10 @@ impl Call {
 impl Call {
     pub(super) fn number(&self) -> i64 {
         self.0.regs[8].cast_signed()
+    }
+
+    pub(super) fn place(&self) -> [u64; 2] {
+        [self.0.pc, self.0.sp]
     }
 
     pub(super) fn arguments(&self) -> [u64; 6] {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
 use alarm::Alarm;
-use session::Session;
+use session::{Observer, Session};
 pub(crate) use shared::{Difference, Facts, Halt};
 use shared::{HaltRequest, Shared};
 
@@ -24,7 +24,7 @@ use crate::util::timeouts::READ;
 
 static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 
-/// The handle to a thread that traces a process.
+/// The handle to a thread that traces a process. Tracing ends soon after it is dropped.
 pub(crate) struct Tracer {
     pid: u32,
     shared: Arc<Shared>,
@@ -35,11 +35,24 @@ impl Tracer {
     /// Traces a process that SIGSTOP holds, and calls `observe` whenever one of its threads stops. Tracing ends when that
     /// returns false. Returns `None` if the kernel refuses to trace the process.
     pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Arc<Self>> {
+        Self::begin(pid, None, Box::new(observe))
+    }
+
+    /// Like [`attach`](Self::attach), for one thread of a running process. The thread is not interrupted.
+    pub(crate) fn attach_to_thread(
+        pid: u32,
+        tid: u32,
+        observe: impl FnMut(&Stop) -> bool + Send + 'static,
+    ) -> Option<Arc<Self>> {
+        Self::begin(pid, Some(tid), Box::new(observe))
+    }
+
+    fn begin(pid: u32, only: Option<u32>, observe: Observer) -> Option<Arc<Self>> {
         let ((attached, outcome), (requests, inbox)) = (mpsc::channel(), mpsc::channel());
         let trace = move || {
             let Ok(alarm) = Alarm::for_this_thread() else { return };
             let shared = Arc::new(Shared { alarm, facts: Mutex::default() });
-            if let Some(session) = Session::lasting(pid, Arc::clone(&shared), Box::new(observe)) {
+            if let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) {
                 let _ = attached.send(Arc::clone(&shared)); // The receiver waits for this.
                 session.follow(&shared.alarm, &inbox);
             }

@@ -3,7 +3,7 @@
 use super::tracing::Tracing;
 use crate::diag::reason::Reason;
 use crate::os::crash_notice::CrashReport;
-use crate::protocol::wire::keeper::Look;
+use crate::protocol::wire::keeper::{Condition, Look};
 
 #[derive(Debug)]
 pub(crate) struct CrashWatch;
@@ -25,8 +25,8 @@ impl CrashWatch {
         false
     }
 
-    pub(crate) fn handled_signal(&self, _: Look) -> Option<i32> {
-        None
+    pub(crate) fn look_for_handler(&self, _: Look) -> Condition {
+        Condition::Healthy
     }
 
     pub(crate) fn remark(&self) -> Option<String> {

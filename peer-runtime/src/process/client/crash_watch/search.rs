@@ -7,7 +7,7 @@ use super::observed::Delivery;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Inspected, ThreadStatus, tracer};
 use crate::protocol::wire::keeper::Look;
-use crate::stacks::{self, Handler, InHandler};
+use crate::stacks::{self, InHandler};
 use crate::util::timeouts::{Deadline, STOP_POLL};
 
 /// How long a suspect thread may take to stop or to wait. The I/O thread waits meanwhile.
@@ -27,49 +27,52 @@ pub(super) struct Search {
 
 impl Search {
     /// Reads the stacks of waiting threads from outside. Stops a thread only if it is suspect and that tells too little.
-    pub(super) fn run(&self) -> Option<Handler> {
+    /// The result is `Unknown` if a thread that is known to have entered a handler could not be examined.
+    pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
             false => Inspected(self.pid).threads().collect(),
         };
         tids.sort_by_key(|tid| Some(*tid) != self.last);
         // With `SA_NODEFER` a running handler blocks nothing, and with `SA_RESETHAND` it is no longer installed.
-        let has_handlers = ThreadStatus::read(self.pid)?.catches_any(&CRASH_SIGNALS);
+        let Some(status) = ThreadStatus::read(self.pid) else { return InHandler::No };
+        let has_handlers = status.catches_any(&CRASH_SIGNALS);
         let is_suspect = |tid: u32| {
             self.handled.contains_key(&tid)
                 || self.last == Some(tid)
                 || ThreadStatus::read(tid).is_some_and(|status| status.blocks_any(&CRASH_SIGNALS))
         };
-        let mut unclear = Vec::new();
+        let (mut unclear, deadline) = (Vec::new(), Deadline::after(HALTED));
         for tid in tids.into_iter().filter(|tid| has_handlers || is_suspect(*tid)) {
-            match self.waiting_at(tid).map(|registers| self.examine(tid, registers)) {
+            match self.waiting_at(tid, deadline).map(|registers| self.examine(tid, registers)) {
                 Some(InHandler::Yes(handler)) if unclear.first().is_none_or(|first| Some(*first) != self.last) => {
-                    return Some(handler);
+                    return InHandler::Yes(handler);
                 }
-                // The thread may have woken up while its stack was read.
-                Some(InHandler::No) if self.last != Some(tid) => {}
+                // The last thread is stopped for a second look, since it may have woken up while its stack was read.
+                Some(InHandler::No) if self.last != Some(tid) || !self.may_trace => {}
                 // A handler with `SA_NODEFER` that computes, such as that of Redis, shows no sign from outside.
                 None if self.look == Look::Gentle && !is_suspect(tid) => {}
                 _ => unclear.push(tid),
             }
         }
-        if unclear.is_empty() || !self.may_trace {
-            return None;
+        let halt = (self.may_trace && !unclear.is_empty()).then(|| tracer::halt(self.pid, &unclear, HALTED)).flatten();
+        for (tid, registers) in halt.iter().flat_map(|halt| &halt.threads) {
+            if let handler @ InHandler::Yes(_) = self.examine(*tid, registers.frame()) {
+                return handler;
+            }
+            unclear.retain(|other| other != tid);
         }
-        let halt = tracer::halt(self.pid, &unclear, HALTED)?;
-        halt.threads.iter().find_map(|(tid, registers)| match self.examine(*tid, registers.frame()) {
-            InHandler::Yes(handler) => Some(handler),
-            InHandler::No | InHandler::Unknown => None,
-        })
+        let has_entered = |tid: &u32| self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid);
+        let is_missed = unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some());
+        if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 
     /// Without tracing, a thread can be examined only while it waits. One that seems to run a handler gets time to begin that.
-    fn waiting_at(&self, tid: u32) -> Option<FrameRegisters> {
+    fn waiting_at(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
         // A healthy thread blocks either none of these signals, or all.
         let is_singled_out = |status: ThreadStatus| {
             status.blocks_any(&CRASH_SIGNALS) && !CRASH_SIGNALS.iter().all(|signal| status.blocks_any(&[*signal]))
         };
-        let deadline = Deadline::after(HALTED);
         loop {
             let registers = os::waiting_at(tid);
             if registers.is_some() || self.may_trace || deadline.left().is_zero() {

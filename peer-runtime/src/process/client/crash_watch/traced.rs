@@ -2,12 +2,12 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use tokio::sync::oneshot;
 
-use super::observed::{Observed, Site};
+use super::observed::Observed;
+use super::running::Looks;
 use super::search::Search;
 use super::tracing::{Tracing, is_traceable};
 use crate::diag::reason::Reason;
@@ -15,17 +15,12 @@ use crate::os::crash_notice::CrashReport;
 use crate::os::processes::{self, Seen};
 use crate::os::tracer::{Difference, Tracer};
 use crate::os::{self, Stop, StopCause};
-use crate::protocol::wire::keeper::Look;
-use crate::stacks::Handler;
+use crate::protocol::wire::keeper::{Condition, Look};
+use crate::stacks::{Handler, InHandler};
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::threads;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH, NAMES};
-
-/// For how long the return of a handler shows that the process handles faults and goes on.
-const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
-/// During that time: how long a handler must run to count as that of a crash.
-const ROUTINE: Duration = Duration::from_secs(1);
 
 pub(crate) struct CrashWatch {
     pid: u32,
@@ -33,25 +28,6 @@ pub(crate) struct CrashWatch {
     tracer: Option<Arc<Tracer>>,
     observed: Arc<Mutex<Observed>>,
     looks: Mutex<Looks>,
-}
-
-/// What the looks for a running handler have found.
-#[derive(Default)]
-struct Looks {
-    running: Option<Running>,
-    /// When a handler was last seen that has returned since.
-    returned: Option<Instant>,
-}
-
-/// A handler that a look has found running.
-struct Running {
-    handler: Handler,
-    /// The number of its signal among those that the tracer has seen. Two faults can have the same frame.
-    delivery: Option<u64>,
-    /// Copied at once, since a handler that never ends is killed.
-    site: Option<Site>,
-    first_seen: Instant,
-    last_seen: Instant,
 }
 
 impl CrashWatch {
@@ -80,26 +56,46 @@ impl CrashWatch {
         self.observed.lock().is_fatal
     }
 
-    /// The signal of a crash whose handler is running.
-    pub(crate) fn handled_signal(&self, look: Look) -> Option<i32> {
+    /// Whether a thread runs the handler of a crash signal. The result is `Suspect` if that could not be found out.
+    pub(crate) fn look_for_handler(&self, look: Look) -> Condition {
+        if look == Look::Thorough {
+            // Any thread may be stopped at a signal that the tracer has not handled yet.
+            self.catch_up();
+        }
         let is_complete = self.tracer.as_ref().is_some_and(|tracer| !tracer.facts().has_gaps);
         let (handled, deliveries) = {
             let observed = self.observed.lock();
             (observed.handled.clone(), observed.deliveries)
         };
         if is_complete && handled.is_empty() {
-            return None;
+            return Condition::Healthy;
         }
         let mut looks = self.looks.lock();
         let last = looks.running.as_ref().map(|running| running.handler.tid);
         let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, look };
-        let found = search.run().filter(|handler| !self.may_be_paused_in(handler, deliveries));
+        let found = match search.run() {
+            InHandler::Yes(handler) => Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries)),
+            InHandler::Unknown
+                if looks.running.as_ref().is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
+            {
+                return Condition::Suspect;
+            }
+            InHandler::Unknown | InHandler::No => None,
+        };
         if found.is_none() {
             // A handler that has just returned may have left a fatal signal.
-            self.tracer.iter().for_each(|tracer| tracer.catch_up());
+            self.catch_up();
         }
         let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
-        looks.record(found, delivery)
+        let signal = looks.record(found, delivery);
+        if self.may_trace && !is_complete {
+            looks.watch_for_recurrence(self.pid);
+        }
+        signal.map_or(Condition::Healthy, Condition::InCrashHandler)
+    }
+
+    fn catch_up(&self) {
+        self.tracer.iter().for_each(|tracer| tracer.catch_up());
     }
 
     /// Whether the handler may be a harmless one that cannot return only because the process is stopped.
@@ -142,20 +138,6 @@ impl CrashWatch {
         let (found, report) = oneshot::channel();
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The wait may have ended.
         io_thread::within(Deadline::after(NAMES), report).await?.ok()
-    }
-}
-
-impl Looks {
-    /// Returns the signal of the handler, unless the process is known to handle one fault after another.
-    fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {
-        let has_returned = |last: &mut Running| found.as_ref() != Some(&last.handler) || last.delivery != delivery;
-        self.returned = self.running.take_if(has_returned).map(|last| last.last_seen).or(self.returned);
-        let (handler, now) = (found?, Instant::now());
-        let new = || Running { site: Site::of(&handler), handler, delivery, first_seen: now, last_seen: now };
-        let running = self.running.get_or_insert_with(new);
-        running.last_seen = now;
-        let is_routine = self.returned.is_some_and(|at| now - at < HABIT) && now - running.first_seen < ROUTINE;
-        (!is_routine).then_some(running.handler.signal)
     }
 }
 

@@ -17,6 +17,9 @@ const HEAP: u64 = 56;
 /// How long a test stays idle, in milliseconds. No event says that nothing is copied.
 const IDLE: u64 = 2000;
 
+/// A busy machine has delayed an answer for so long that a copy may be right.
+const LATE: &str = "an answer came late";
+
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
     let (port, heap) = (peer::free_port()?, std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()));
     let trace = std::env::var("TRACE_OF_PEERS").ok();
@@ -56,9 +59,21 @@ impl Client {
 }
 
 async fn idle() -> peer::Result {
+    if std::env::var_os("AWAIT_COPY").is_some() {
+        eventually(Duration::from_secs(60), || async { own_peak() > HEAP }).await?;
+    }
     servers::work(IDLE).await;
-    println!("{}", std::fs::read_to_string("/proc/self/status")?);
+    println!("peak: {}", own_peak());
     Ok(())
+}
+
+/// The peak memory of this process in MiB.
+fn own_peak() -> u64 {
+    number_after("VmHWM:", &std::fs::read_to_string("/proc/self/status").unwrap()) >> 10
+}
+
+fn number_after(label: &str, text: &str) -> u64 {
+    text.split_once(label).unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
 }
 
 #[peer_test]
@@ -69,7 +84,11 @@ async fn answered() -> peer::Result {
         for requests in [0, 1, 2, 50] {
             let mut client = Client::of(server, "").await?;
             for _ in 0..requests {
+                let began = std::time::Instant::now();
                 client.request(operation).await?;
+                if began.elapsed() > Duration::from_millis(250) {
+                    println!("{LATE}");
+                }
             }
             clients.push(client);
         }
@@ -91,6 +110,11 @@ async fn unanswered() -> peer::Result {
 
 /// The peak memory of a passing test in MiB, after a command of the shell.
 fn peak(test: &str, before: &str) -> u64 {
+    let text = (0..5).map(|_| output_of(test, before)).find(|text| !text.contains(LATE));
+    number_after("peak:", &text.expect(LATE))
+}
+
+fn output_of(test: &str, before: &str) -> String {
     let folder = peer::priv_dir().unwrap();
     let mut command = Command::new("/bin/sh");
     command.arg("-ec").arg(format!("{before}\nexec \"$0\" --ignored --nocapture --exact copies::{test}"));
@@ -99,7 +123,7 @@ fn peak(test: &str, before: &str) -> u64 {
     let output = output.unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    text.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap() >> 10
+    text.into_owned()
 }
 
 #[track_caller]
@@ -115,7 +139,7 @@ async fn an_answered_request_causes_no_copy() {
 
 #[peer_test]
 async fn all_copies_share_one_budget() {
-    let peak = peak("unanswered", "");
+    let peak = peak("unanswered", "export AWAIT_COPY=1");
     assert!((HEAP..128 + HEAP).contains(&peak), "the test took {peak} MiB");
 }
 
@@ -131,7 +155,7 @@ async fn peer_trace_turns_copies_off_for_a_peer() {
 
 #[peer_test]
 async fn peer_trace_copies_after_any_request() {
-    assert!(peak("answered", "export TRACE_OF_PEERS=1") > HEAP);
+    assert!(peak("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1") > HEAP);
 }
 
 #[peer_test]

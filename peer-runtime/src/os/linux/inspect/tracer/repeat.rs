@@ -106,10 +106,11 @@ impl Repeat {
 
     /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call has ended.
     pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
+        // Writing the saved registers into any other call would corrupt the thread.
+        let result = Call::read(tid).filter(|now| now.place() == self.call.place())?.result();
         if self.phase == Phase::Prepared {
             return Some(Self { phase: Phase::Running, ..self });
         }
-        let result = Call::read(tid)?.result();
         let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
         let total = match self.done() {
             0 if is_interrupted => INTERRUPTED,

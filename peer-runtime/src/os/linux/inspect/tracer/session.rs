@@ -68,11 +68,14 @@ struct Thread {
 }
 
 impl Session {
-    /// Traces all threads of a process. Returns `None` if the kernel refuses that.
-    pub(super) fn lasting(pid: u32, shared: Arc<Shared>, observe: Observer) -> Option<Self> {
+    /// Traces all threads of a held process, or `only` one of a running process. Returns `None` if the kernel refuses that.
+    pub(super) fn lasting(pid: u32, only: Option<u32>, shared: Arc<Shared>, observe: Observer) -> Option<Self> {
         let (started, lasting) = (Seen::read(pid).map(|process| process.started), Some((shared, observe)));
-        let mut session = Self { started, lasting, is_held: true, is_leaving: false, ..Self::brief(pid) };
-        session.seize_all();
+        let mut session = Self { started, lasting, is_held: only.is_none(), is_leaving: false, ..Self::brief(pid) };
+        match only {
+            Some(tid) => drop(session.seize(tid)),
+            None => session.seize_all(),
+        }
         (!session.threads.is_empty()).then_some(session)
     }
 
@@ -118,11 +121,15 @@ impl Session {
                 alarm.set(due.saturating_duration_since(Instant::now()));
             }
             // A requester sets the alarm after it has sent its request, so this order misses none.
-            if let Ok(request) = requests.try_recv() {
-                self.handle_pending();
-                self.halt(request);
-                alarm_at = None;
-                continue;
+            match requests.try_recv() {
+                Ok(request) => {
+                    self.handle_pending();
+                    self.halt(request);
+                    alarm_at = None;
+                    continue;
+                }
+                Err(mpsc::TryRecvError::Disconnected) if !self.is_leaving => self.leave(None),
+                Err(_) => {}
             }
             match ptrace::wait() {
                 Ok(waited) => self.handle(waited),
@@ -197,7 +204,7 @@ impl Session {
 
     /// Returns false if the thread is traced already, or cannot be traced.
     fn seize(&mut self, tid: u32) -> bool {
-        let is_new = ptrace::seize(tid, !self.is_leaving);
+        let is_new = !self.threads.contains_key(&tid) && ptrace::seize(tid, !self.is_leaving);
         if is_new {
             self.threads.insert(tid, Thread { is_member: true, ..Thread::default() });
         }
@@ -246,7 +253,9 @@ impl Session {
             self.leave(None);
         }
         if self.repeats.contains_key(&stop.tid) {
-            self.resume(stop, Resume::ToCall);
+            // The signal is an ignored one. It is discarded here, so that no handler that is installed meanwhile gets it.
+            let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
+            self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
         } else if self.is_leaving {
             self.detach(stop);
         } else if has_many_faults {
