@@ -126,6 +126,7 @@ fn a_handler_that_does_not_end_is_a_crash() {
     let cases = [
         "handle hang, fault 1",
         "handle deep, fault 1",
+        "handle chain, fault 1",
         "handle hang nodefer resethand, fault 1",
         "handle hang onstack siginfo, fault 1",
         "handle hang masked, fault 1",

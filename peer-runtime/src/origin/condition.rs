@@ -12,11 +12,14 @@ use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 /// Between two looks at a process that seems to be ending. No event reports that a signal handler has returned.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
+/// How many looks may follow the deadline.
+const SPARE_LOOKS: u32 = 10;
+
 /// Completes when the process is healthy, or has seemed to be ending for [`LOOK_AT_CRASH`]. Usually its exit comes first.
 pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     // The console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
-    let (mut deadline, mut has_seen_handler) = (Deadline::after(LOOK_AT_CRASH), false);
+    let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(look).await;
         if !peer.process.is_here() {
@@ -28,8 +31,15 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
         if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
-        if condition == Condition::Healthy || deadline.left().is_zero() {
+        if condition == Condition::Healthy {
             return condition;
+        }
+        if deadline.left().is_zero() {
+            // One look that could not stop the thread of a handler does not outweigh those that have found it.
+            if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
+                return condition;
+            }
+            spare_looks -= 1;
         }
         Deadline::after(LOOK_AGAIN).passed().await;
     }
@@ -68,5 +78,5 @@ fn is_suspect(peer: &Incarnation) -> bool {
         || peer.erlang.dump().is_some()
         || peer.link.is_in_doubt.load(Ordering::Acquire)
         || peer.console.tail().is_about_to_abort()
-        || peer.console.printed_within(LOOK_AT_CRASH).has_panic_of_main()
+        || peer.console.has_new_panic_of_main(LOOK_AT_CRASH)
 }

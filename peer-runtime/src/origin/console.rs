@@ -45,11 +45,14 @@ impl Console {
     }
 
     pub(super) fn tail(&self) -> Tail {
-        self.output.lock().tail(Duration::ZERO)
+        self.output.lock().tail()
     }
 
-    pub(super) fn printed_within(&self, age: Duration) -> Tail {
-        self.output.lock().tail(self.since.elapsed().saturating_sub(age))
+    /// Whether the main thread has panicked within `age`, and not at a place whose panic the process has survived before. On a
+    /// runtime with one thread, each task panics in the main thread.
+    pub(super) fn has_new_panic_of_main(&self, age: Duration) -> bool {
+        let now = self.since.elapsed();
+        self.output.lock().first_panics_of_main().values().any(|time| now.saturating_sub(*time) < age)
     }
 
     /// The last lines, for an error.

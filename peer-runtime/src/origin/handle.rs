@@ -130,7 +130,7 @@ impl Handle {
 
     pub(super) fn replace(&self, current: Arc<Incarnation>) {
         let old = self.current();
-        current.history.inherit(&old.history, old.has_crashed());
+        current.history.inherit(&old.history, old.identity.since..current.identity.since, old.has_crashed());
         *self.current.lock() = current;
     }
 

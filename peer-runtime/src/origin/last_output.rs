@@ -95,11 +95,6 @@ impl Tail {
         rest.is_some_and(|rest| ABORTING.iter().any(|it| rest.starts_with(it)) && !rest.contains("aborting."))
     }
 
-    /// Whether the main thread has panicked. Unless it catches that, the process exits after its destructors have run.
-    pub(crate) fn has_panic_of_main(&self) -> bool {
-        self.text().lines().any(|line| line.starts_with("thread 'main'") && printed_location(line).is_some())
-    }
-
     fn text(&self) -> String {
         let (a, b) = self.bytes.as_slices();
         String::from_utf8_lossy(&[a, b].concat()).into_owned()

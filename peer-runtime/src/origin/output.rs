@@ -1,10 +1,11 @@
 //! The output of a peer. It is kept as it arrives, and split into lines when a test reads it.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
 use super::last_output::Tail;
+use crate::diag::panic::printed_location;
 use crate::util::bounded_log::BoundedLog;
 use crate::util::mutex::Mutex;
 
@@ -118,10 +119,27 @@ impl Output {
         }
     }
 
-    /// The newest output, from the time `from` of the console on.
-    pub(super) fn tail(&self, from: Duration) -> Tail {
+    /// When the standard hook first printed a panic of the main thread, for each source location.
+    pub(super) fn first_panics_of_main(&self) -> HashMap<String, Duration> {
+        const START: &str = "thread 'main'";
+        let (mut text, mut ends, mut first) = (String::new(), Vec::new(), HashMap::new());
+        for piece in self.0.iter() {
+            text.push_str(&String::from_utf8_lossy(&piece.bytes));
+            ends.push((text.len(), piece.time));
+        }
+        // `contains` is much faster than a search for positions.
+        for (at, _) in text.contains(START).then(|| text.match_indices(START)).into_iter().flatten() {
+            if let Some(location) = text[at..].lines().next().and_then(printed_location) {
+                first.entry(location.to_owned()).or_insert(ends[ends.partition_point(|(end, _)| *end <= at)].1);
+            }
+        }
+        first
+    }
+
+    /// The newest output, for reports.
+    pub(super) fn tail(&self) -> Tail {
         let mut tail = Tail::default();
-        self.0.iter().filter(|piece| piece.time >= from).for_each(|piece| tail.push(&piece.bytes));
+        self.0.iter().for_each(|piece| tail.push(&piece.bytes));
         tail
     }
 }
@@ -188,5 +206,29 @@ impl LineReader {
         sources
             .filter_map(|(source, line)| line.as_ref().map(|(begun, line)| Line::new(line, *begun, source)))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_of_the_main_thread_is_dated_by_the_first_one_at_its_place() {
+        let (mut output, log) = (Output::default(), "busy\n".repeat(100_000));
+        let pieces = [
+            "thread 'worker' panicked at src/a.rs:1:1:\nthread 'main' has overflowed its stack\n",
+            "thread 'main' (7) panicked at src/b.rs:2:2:\nthread '",
+            "main' panicked at src/c.rs:3:3:\n",
+            "thread 'main' (7) panicked at src/b.rs:2:2:\n",
+            "thread 'main' (7) panicked at src/d.rs:4:4:\n",
+            &log,
+        ];
+        (0..).zip(pieces).for_each(|(at, text)| output.push(Source::Console, Duration::from_secs(at), text.as_bytes()));
+        let expected = [("src/b.rs:2:2", 1), ("src/c.rs:3:3", 1), ("src/d.rs:4:4", 4)];
+        assert_eq!(
+            output.first_panics_of_main(),
+            expected.map(|(place, at)| (place.into(), Duration::from_secs(at))).into()
+        );
     }
 }

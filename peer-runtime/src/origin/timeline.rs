@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,6 +16,8 @@ const KEPT: usize = 2_000;
 #[derive(Default)]
 pub(super) struct History {
     newest: Mutex<VecDeque<Activity>>,
+    /// When the earlier processes ran that crashed.
+    crashed: Mutex<Vec<Range<Instant>>>,
     /// Whether the peer may be running a function that no call waits for.
     pub(super) has_cast: AtomicBool,
 }
@@ -58,8 +61,9 @@ impl History {
         all.push_back(Activity { kind, name, since, took });
     }
 
-    /// Adds what the process before a restart did.
-    pub(super) fn inherit(&self, old: &Self, has_crashed: bool) {
+    /// Adds what the process before a restart did, which ran during `life`.
+    pub(super) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
+        *self.crashed.lock() = old.crashed.lock().iter().cloned().chain(has_crashed.then_some(life)).collect();
         let mut old = old.all();
         if let Some(end) = old.iter_mut().rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End)) {
             end.kind = ActivityKind::Crash;
@@ -70,10 +74,7 @@ impl History {
 
     /// Whether the earlier process that ran at this time has crashed.
     pub(super) fn crashed_after(&self, at: Instant) -> bool {
-        let all = self.newest.lock();
-        let boot = all.iter().rposition(|activity| matches!(activity.kind, ActivityKind::Boot) && activity.since <= at);
-        let mut kinds = all.iter().skip(boot.unwrap_or_default()).map(|activity| activity.kind);
-        matches!(kinds.find(|kind| matches!(kind, ActivityKind::End | ActivityKind::Crash)), Some(ActivityKind::Crash))
+        self.crashed.lock().iter().any(|life| life.contains(&at))
     }
 
     pub(super) fn all(&self) -> Vec<Activity> {

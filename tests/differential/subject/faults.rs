@@ -20,6 +20,7 @@ pub(crate) fn handle(how: &str, flags: &[&str]) {
     let handler: extern "C" fn(c_int) = match how {
         "return" => unprotect,
         "slowly" => unprotect_slowly,
+        "chain" => pass_on,
         "jump" => jump,
         "hang" => hang,
         "spin" => spin,
@@ -118,6 +119,15 @@ extern "C" fn unprotect_slowly(signal: c_int) {
     announce();
     unsafe { libc::usleep(50_000) };
     unprotect(signal);
+}
+
+/// A slow crash reporter that leaves the fault to the handler that was installed before it.
+extern "C" fn pass_on(signal: c_int) {
+    announce();
+    unsafe {
+        libc::sleep(2);
+        libc::signal(signal, hang as *const () as usize);
+    }
 }
 
 extern "C" fn jump(_: c_int) {

@@ -1,7 +1,7 @@
 //! Follows a running handler from one look to the next, to tell a crash from a process that handles one fault after another.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::observed::Site;
@@ -14,6 +14,10 @@ use crate::util::timeouts::LOOK_AT_CRASH;
 const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
 /// During that time: how long a handler must run to count as that of a crash.
 const ROUTINE: Duration = Duration::from_secs(1);
+
+/// How often a fault must recur with the same frame to show that. A crash reporter may return once, so that the fault reaches
+/// the handler that was installed before it.
+const RECURRENCES: u64 = 2;
 
 /// What the looks for a running handler have found.
 #[derive(Default)]
@@ -36,9 +40,9 @@ pub(super) struct Running {
     pub(super) last_seen: Instant,
 }
 
-/// Traces the thread of a handler until it gets the same signal at the same place, which proves that the handler has returned.
+/// Traces the thread of a handler and counts its equal faults. Each proves that the handler has returned.
 struct Recurrence {
-    has_happened: Arc<AtomicBool>,
+    count: Arc<AtomicU64>,
     _tracer: Option<Arc<Tracer>>,
 }
 
@@ -47,8 +51,12 @@ impl Looks {
     pub(super) fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {
         let has_returned = |last: &mut Running| {
             found.as_ref() != Some(&last.handler)
-                || last.delivery != delivery
-                || last.recurrence.as_ref().is_some_and(|recurrence| recurrence.has_happened.load(Ordering::Acquire))
+                || last.delivery.zip(delivery).is_some_and(|(first, latest)| latest.abs_diff(first) >= RECURRENCES)
+                || last.delivery.is_some() != delivery.is_some()
+                || last
+                    .recurrence
+                    .as_ref()
+                    .is_some_and(|recurrence| recurrence.count.load(Ordering::Acquire) >= RECURRENCES)
         };
         self.returned = self.running.take_if(has_returned).map(|last| last.last_seen).or(self.returned);
         let (handler, now) = (found?, Instant::now());
@@ -76,16 +84,15 @@ impl Looks {
 
 impl Recurrence {
     fn watch(pid: u32, handler: Handler) -> Self {
-        let has_happened = Arc::<AtomicBool>::default();
-        let (flag, tid) = (Arc::clone(&has_happened), handler.tid);
+        let count = Arc::<AtomicU64>::default();
+        let (seen, tid) = (Arc::clone(&count), handler.tid);
         let observe = move |stop: &Stop| {
             let is_same = (stop.tid, stop.cause) == (tid, StopCause::Signal(handler.signal))
                 && stop.registers().is_some_and(|(registers, _)| registers == handler.frame.registers)
                 // A handler that has removed itself returns to a fatal signal.
                 && ThreadStatus::read(tid).is_some_and(|status| status.catches_any(&[handler.signal]));
-            flag.fetch_or(is_same, Ordering::Release);
-            !is_same
+            seen.fetch_add(is_same.into(), Ordering::Release) + u64::from(is_same) < RECURRENCES
         };
-        Self { has_happened, _tracer: Tracer::attach_to_thread(pid, tid, observe) }
+        Self { count, _tracer: Tracer::attach_to_thread(pid, tid, observe) }
     }
 }

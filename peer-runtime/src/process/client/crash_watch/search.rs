@@ -63,7 +63,10 @@ impl Search {
             unclear.retain(|other| other != tid);
         }
         let has_entered = |tid: &u32| self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid);
-        let is_missed = unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some());
+        // Without tracing, a thread that computes can never be examined. Then its signal mask has to decide.
+        let may_be_inside = |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
+        let is_missed =
+            unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 
