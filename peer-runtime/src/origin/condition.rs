@@ -72,11 +72,16 @@ fn is_writing_dump(peer: &Incarnation) -> bool {
     os::written_files(peer.process.pid).iter().any(|(_, path, _)| *path == dump)
 }
 
+fn is_ending(pid: u32) -> bool {
+    os::awaits_crash_signal(pid, false) || os::is_dumping_core(pid) || os::processes::is_exiting(pid)
+}
+
 /// These signs prove nothing: a server may survive a fault, and a child may have printed the panic or written the dump.
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
         || peer.erlang.dump().is_some()
         || peer.link.is_in_doubt.load(Ordering::Acquire)
+        || peer.link.behind_prefix.lock().is_some_and(is_ending)
         || peer.console.tail().is_about_to_abort()
         || peer.console.has_new_panic_of_main(LOOK_AT_CRASH)
 }

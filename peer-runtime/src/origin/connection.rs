@@ -231,6 +231,9 @@ enum Next {
 
 pub(super) fn greet(peer: &Incarnation, hello: Hello) {
     peer.identity.os_pid.store(hello.os_pid, Ordering::Relaxed);
+    if peer.process.has_descendant(hello.os_pid) {
+        *peer.link.behind_prefix.lock() = Some(hello.os_pid);
+    }
     // Set once: a second hello is a protocol error.
     let _ = peer.link.hello.set(hello);
 }

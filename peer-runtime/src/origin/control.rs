@@ -238,6 +238,7 @@ impl Control {
             ConnectionEvent::Ended(why) => {
                 waits.link_lost_at.get_or_insert_with(Instant::now);
                 self.peer.link.is_in_doubt.store(false, Ordering::Release);
+                *self.peer.link.behind_prefix.lock() = None;
                 Some(why.map_or(Event::LinkLost, Event::Failed))
             }
         }

@@ -24,6 +24,8 @@ pub(crate) struct Link {
     pub(super) has_halted: AtomicBool,
     /// Set from the end of the console until the node proves that its TCP connection is still open.
     pub(super) is_in_doubt: AtomicBool,
+    /// The process of the node, while it is connected, if that is a descendant of the spawned process on this machine.
+    pub(super) behind_prefix: Mutex<Option<u32>>,
 }
 
 impl Link {

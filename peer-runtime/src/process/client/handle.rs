@@ -107,6 +107,13 @@ impl Process {
         self.keeper.address()
     }
 
+    /// Whether `pid` names another process in its session on this machine. An id from a container or a host does not.
+    pub(crate) fn has_descendant(&self, pid: u32) -> bool {
+        pid != self.pid
+            && self.is_here()
+            && processes::Seen::read(pid).is_some_and(|process| process.session == self.pid)
+    }
+
     /// Whether the process itself has ended. Its descendants may still run.
     pub(crate) fn has_ended(&self) -> bool {
         self.exit.borrow().is_some()
