@@ -51,16 +51,21 @@ async fn driven_restarts() -> peer::Result {
         // This thread belongs to no test, so the output of the peer is printed, and not kept for a report.
         let start = thread::spawn(move || peer::start(StartOptions::new().connection(connection))).join().unwrap();
         let (peer, beside) = (start.await?, ct_peer!().await?);
+        let mut samples = Vec::new();
         for _ in 0..20 {
             round(&peer, false).await?;
+            samples.push(counts());
         }
-        let before = counts();
+        // A single sample may include a descriptor or a thread that is about to end.
+        samples.sort_unstable();
+        let before = samples[samples.len() / 2];
         let memory_before = memory();
         for n in 0..ROUNDS {
             round(&peer, n % 2 == 0).await?;
         }
         // The origin may still be closing the descriptors of the process that has just ended.
-        until("the descriptors and threads to be as many as before", async || counts() == before).await;
+        let what = format!("the descriptors and threads to be {before:?} as before, not {:?}", counts());
+        until(&what, async || counts() == before).await;
         let after = counts();
         let grown = memory().saturating_sub(memory_before);
         println!("{ROUNDS} restarts: (descriptors, threads) {before:?} then {after:?}, {grown} bytes more");
