@@ -20,10 +20,12 @@ fn memory() -> usize {
     line.trim().trim_end_matches(" kB").parse::<usize>().unwrap() << 10
 }
 
-/// Descriptors and threads.
+/// Descriptors and threads, without the one thread that watches requests. It starts when a test has run for 300 ms.
 fn counts() -> (usize, usize) {
-    let count = |folder| std::fs::read_dir(folder).unwrap().count();
-    (count("/proc/self/fd"), count("/proc/self/task"))
+    let threads: Vec<_> = std::fs::read_dir("/proc/self/task").unwrap().flatten().collect();
+    let name = |thread: &std::fs::DirEntry| std::fs::read_to_string(thread.path().join("comm")).unwrap_or_default();
+    let has_watcher = threads.iter().any(|thread| name(thread) == "peer-requests\n");
+    (std::fs::read_dir("/proc/self/fd").unwrap().count(), threads.len() - usize::from(has_watcher))
 }
 
 #[remote]
@@ -66,10 +68,8 @@ async fn driven_restarts() -> peer::Result {
         // The origin may still be closing the descriptors of the process that has just ended.
         let what = format!("the descriptors and threads to be {before:?} as before, not {:?}", counts());
         until(&what, async || counts() == before).await;
-        let after = counts();
         let grown = memory().saturating_sub(memory_before);
-        println!("{ROUNDS} restarts: (descriptors, threads) {before:?} then {after:?}, {grown} bytes more");
-        assert_eq!(after, before);
+        println!("{ROUNDS} restarts: (descriptors, threads) {before:?} as before, {grown} bytes more");
         assert!(grown < GROWN);
         assert_eq!(peer.call(ping, ()).await? + beside.call(ping, ()).await?, 2);
         peer.stop().await?;
