@@ -1,7 +1,7 @@
 //! Injects a seeded schedule of faults beside a workload. See [`Nemesis`].
 
 mod builder;
-mod crash_watch;
+mod crashes;
 mod fault;
 pub(crate) mod file;
 mod inject;

@@ -30,7 +30,11 @@ fn ran(kind: &str, request: &str) -> Ran {
 async fn a_panic_of_the_main_thread_is_a_crash_while_it_unwinds() {
     for kind in ["Exec", "Program"] {
         for request in REQUESTS {
-            ran(kind, request).failed().says(&["exit status 101", "no quorum"]);
+            let ran = ran(kind, request).failed();
+            ran.says(&["exit status 101", "no quorum"]);
+            // A kill is announced before it is known to have no effect.
+            let text = ran.text();
+            assert_eq!(text.contains("killed by `kill`"), text.contains("`kill` came too late"), "{text}");
         }
     }
 }

@@ -151,7 +151,7 @@ where
     while let Some(next) = io_thread::next(&mut pending).await {
         match next {
             Ok(node) => done.push(node),
-            // The workload is ending or restarting the node, or it has crashed, which the crash watch reports.
+            // The workload is ending or restarting the node, or it has crashed, which `first_crash` reports.
             Err(error) if error.is_noproc() => {}
             Err(error) => result = result.and(Err(error)),
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::crash_watch;
+use super::crashes;
 use super::inject::{Cluster, Losses};
 use super::schedule::{Step, Target, is_role};
 use super::trial::{Played, Trial};
@@ -62,7 +62,7 @@ impl<'a> Player<'a> {
             let mut has_played = has_played.subscribe();
             async move { io_thread::is_set(&mut has_played).await }
         };
-        let crash = crash_watch::first_crash(&self.cluster.nodes, &self.cluster.scope, is_over);
+        let crash = crashes::first_crash(&self.cluster.nodes, &self.cluster.scope, is_over);
         let (crash, result) =
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(played).await, has_played.send_replace(true)).0

@@ -10,7 +10,7 @@ use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 
 /// Between two looks at a process that seems to be ending. No event reports that a signal handler has returned.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
 /// How many looks may follow the deadline.
 const SPARE_LOOKS: u32 = 10;
@@ -41,7 +41,7 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             }
             spare_looks -= 1;
         }
-        Deadline::after(LOOK_AGAIN).passed().await;
+        Deadline::after(BETWEEN_LOOKS).passed().await;
     }
 }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::handle::Restarting;
 use super::peer::Peer;
-use super::state_machine::Request;
 use crate::diag::error::{Error, ErrorKind};
 use crate::disk::{Device, PowerLoss, SyncFault};
 use crate::util::io_thread;
@@ -112,11 +111,7 @@ impl Disk {
         handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();
         device.cut_power();
-        if !current.process.has_ended() {
-            current.console.note("killed by `power_off`");
-        }
-        current.life.request(Request::Kill);
-        current.life.wait_gone().await;
+        current.kill(POWER_OFF).await;
         let leaked = io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
         if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
             return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));

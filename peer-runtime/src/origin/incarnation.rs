@@ -1,20 +1,19 @@
 //! One process of a peer. A restart replaces it.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use super::console::Console;
 use super::crash_site::CrashSite;
 use super::erlang_peer::ErlangPeer;
 use super::identity::Identity;
-use super::kind::PeerKind;
 use super::life::{Life, Status};
 use super::link::Link;
 use super::pause::Pause;
+use super::state_machine::Request;
 use super::timeline::History;
 use crate::api::options::Crashes;
 use crate::api::owner::{Owner, PeerEvent};
-use crate::api::verdict::{self, Cause, Facts, Observation, Verdict};
+use crate::api::verdict::{Cause, Ending, Observation, Verdict};
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
@@ -48,12 +47,24 @@ impl Incarnation {
 
     /// Whether the process has ended by a crash, expected or not.
     pub(super) fn has_crashed(&self) -> bool {
-        self.life.ending.get().filter(|ending| ending.cause() == Cause::Crash).is_some_and(|ending| {
-            let (is_tool, observed) =
-                (self.identity.kind == PeerKind::Tool, &self.life.observations.until(Instant::now()));
-            verdict::judge(Facts { ending, is_tool, is_late: false, observed, policy: Crashes::Fail })
-                != Verdict::NoCrash
+        self.life.unexpected.get().is_some_and(|exit| {
+            exit.ending.cause() == Cause::Crash && exit.verdict(false, Crashes::Fail) != Verdict::NoCrash
         })
+    }
+
+    /// Kills the process for `operation`, and waits until it is gone. Returns false if something else ended it first.
+    pub(super) async fn kill(&self, operation: &str) -> bool {
+        let was_running = !self.process.has_ended();
+        if was_running {
+            self.console.note(&format!("killed by `{operation}`"));
+        }
+        self.life.request(Request::Kill);
+        self.life.wait_gone().await;
+        let is_killed = self.life.ending.get().is_some_and(Ending::is_by_kill);
+        if was_running && !is_killed {
+            self.console.note(&format!("`{operation}` came too late: the process had already begun to end"));
+        }
+        is_killed
     }
 
     /// Resumes the process if it is paused. The end of a peer, and of its scope, begins with this.

@@ -87,13 +87,7 @@ impl Peer {
         let current = self.current();
         async move {
             check_alive(&current, "kill", true)?;
-            current.console.note("killed by `kill`");
-            current.life.request(Request::Kill);
-            current.life.wait_gone().await;
-            match current.life.ending.get() {
-                Some(ending) if ending.is_by_kill() => Ok(()),
-                _ => Err(went_down(&current, "kill").await),
-            }
+            if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
         }
     }
 
