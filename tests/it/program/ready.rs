@@ -131,12 +131,17 @@ async fn by_a_port() -> peer::Result {
 #[peer_test]
 async fn a_file_of_an_earlier_run_does_not_count() -> peer::Result {
     let folder = Folder::new();
-    let (file, fifo) = (folder.path("ready"), folder.fifo("fifo"));
-    let script = r#"read -r line < "$1"; eval "$2"; exec sleep 1000"#;
+    let file = folder.path("ready");
+    let script = r#"read -r line < "$1"; eval "$2"; echo written; exec sleep 1000"#;
     // There is no file yet; the same file is written again; the file is replaced; the file gets a new time.
-    for write in [r#"echo a > "$3""#, r#"echo a > "$3""#, r#"rm "$3"; echo a > "$3""#, r#"touch "$3""#] {
+    let writes = [r#"echo a > "$3""#, r#"echo a > "$3""#, r#"rm "$3"; echo a > "$3""#, r#"touch "$3""#];
+    for (round, write) in writes.into_iter().enumerate() {
+        let fifo = folder.fifo(&format!("fifo{round}"));
         let options = shell(script, [text(&fifo), write, text(&file)]).ready(Ready::File(&file));
-        becomes_ready(options, || release(&fifo)).await?.stop().await?;
+        let peer = becomes_ready(options, || release(&fifo)).await?;
+        // The program is ready once the shell has opened the file, which is before it writes.
+        printed(&peer, "written").await;
+        peer.stop().await?;
         assert_eq!(std::fs::read(&file)?, b"a\n");
     }
     // A relative path starts in the directory of the program.

@@ -1,5 +1,7 @@
 //! Runs tests in processes of their own, and lists the processes of this machine.
 
+use std::fs::OpenOptions;
+use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -45,11 +47,17 @@ pub fn driver_port() -> u16 {
     variable("PEER_TEST_PORT").parse().unwrap()
 }
 
-/// Unblocks a process that reads a line from `fifo`.
+/// Unblocks a process that reads a line from `fifo`, and removes the fifo.
+///
+/// A fifo can hold back only one reader. A child that another test spawns meanwhile has a copy of the writing end until
+/// it executes its program. A second reader would find that writer, and then read the end of the file.
 #[track_caller]
 pub fn release(fifo: &Path) {
-    let fifo = fifo.to_owned();
-    within("the reader of a fifo", move || std::fs::write(fifo, "go\n")).unwrap();
+    let path = fifo.to_owned();
+    let open = move || OpenOptions::new().write(true).open(path);
+    let mut writer = within("the reader of a fifo", open).expect("each fifo should be released only once");
+    std::fs::remove_file(fifo).unwrap();
+    writer.write_all(b"go\n").unwrap();
 }
 
 /// All processes of this machine, also those that are not reaped yet.
