@@ -42,9 +42,8 @@ enum AfterHooks {
 }
 
 static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
-/// Set when main has reported that the node is started: the deadline for its plan, and how often main had waited by
-/// then.
-static STARTED: OnceLock<(Deadline, Option<u64>)> = OnceLock::new();
+/// Set when main has reported that the node is started: the deadline for its plan, and what main had done by then.
+static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
 /// Closed when main must end the process.
 static STOPPING: Semaphore = Semaphore::const_new(0);
@@ -57,7 +56,7 @@ fn plan(change: impl FnOnce(&mut Plan)) {
 /// Records that main has reported the node as started.
 pub(super) fn main_started() {
     // The first report counts.
-    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::waits_of_main()));
+    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::MainThread::now()));
 }
 
 /// Records that main runs beside this node.
@@ -197,14 +196,14 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
 
 /// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
 fn wait_for_main() {
-    let has_waited = || STARTED.get().filter(|(_, before)| before.is_none() || *before != os::waits_of_main());
+    let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
     // Has passed already for a server that has run for a while.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
         // The deadline starts when main first waits. On a busy machine main may not have run yet, and its first wait
-        // may be for the lock of the plan.
-        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
+        // may be for the lock of the plan. A page fault looks like a wait until it is over, so each round asks again.
+        deadline = has_waited().map(|_| deadline.unwrap_or_else(|| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this polls. The wait below also gives the code behind the handler
         // time to get ready.
         let is_handled = os::handles(Signal::TERM);

@@ -13,6 +13,7 @@ mod last_words;
 mod leases;
 mod libraries;
 mod machine;
+mod main_thread;
 mod namespaces;
 #[cfg(feature = "faults")]
 pub(crate) mod network;
@@ -42,8 +43,9 @@ pub(crate) use last_words::save_last_words;
 pub(crate) use leases::{LOCK_RETRY, NameLease, open_lock};
 pub(crate) use libraries::libraries;
 pub(crate) use machine::{available_memory, awaits_crash_signal, core_pattern, is_dumping_core, out_of_memory_kills};
+pub(crate) use main_thread::MainThread;
 pub(crate) use orphans::{Orphans, dies_with_parent, has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
-pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set_session_priority, waits_of_main};
+pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set_session_priority};
 pub(crate) use ports::{default_interface, ephemeral_ports, is_listed_for_udp, network_identity, reserved_ports};
 pub(crate) use signals::{SignalFd, block_signals, close_from};
 pub(crate) use tcp_owner::is_connected_to;

@@ -34,9 +34,3 @@ pub(crate) fn set_session_priority(nice: i32) {
     // Often fails for lack of permission.
     let _ = fs::write("/proc/self/autogroup", nice.to_string());
 }
-
-/// How often the first thread, which runs main, has given up its processor to wait.
-pub(crate) fn waits_of_main() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
-}

@@ -29,8 +29,17 @@ pub(crate) fn dies_with_parent() -> bool {
     false
 }
 
-pub(crate) fn waits_of_main() -> Option<u64> {
-    None
+#[derive(Debug)]
+pub(crate) struct MainThread;
+
+impl MainThread {
+    pub(crate) fn now() -> Self {
+        Self
+    }
+
+    pub(crate) fn has_waited_since(&self) -> bool {
+        true
+    }
 }
 
 pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {

@@ -93,7 +93,7 @@ fn is_thread_exiting(stat: &[u8]) -> bool {
 }
 
 /// The fields of a `stat` file after the name.
-fn after_name(stat: &[u8]) -> Option<std::str::SplitAsciiWhitespace<'_>> {
+pub(crate) fn after_name(stat: &[u8]) -> Option<std::str::SplitAsciiWhitespace<'_>> {
     // The name, in parentheses, may contain anything.
     let rest = &stat[stat.iter().rposition(|byte| *byte == b')')? + 1..];
     Some(std::str::from_utf8(rest).ok()?.split_ascii_whitespace())
