@@ -87,7 +87,7 @@ mod with_an_image {
         std::fs::create_dir_all(folder.path("target/debug/.fingerprint"))?;
         std::fs::create_dir_all(folder.path("peer-releases/commit"))?;
         for path in ["target/debug/server", "peer-releases/commit/server"].map(|path| folder.path(path)) {
-            std::fs::copy(server(), &path)?;
+            copy_program(&server(), &path);
             let peer = ct_peer!({ on: image.host(), exec: path, args: ["--port", "0"] }).await?;
             assert_eq!(peer.apply::<usize, _>("server", "rows", ()).await?, 0);
         }

@@ -1,7 +1,6 @@
 //! Wraps the programs of this machine for a test.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 
 use support::*;
 
@@ -9,8 +8,7 @@ use support::*;
 pub(crate) fn wrap_in(path: &str, program: &str, script: &str) -> peer::Result<String> {
     let folder = peer::priv_dir()?.join(peer::random_name("bin"));
     fs::create_dir(&folder)?;
-    fs::write(folder.join(program), format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {program} \"$@\"\n"))?;
-    fs::set_permissions(folder.join(program), Permissions::from_mode(0o755))?;
+    write_program(&folder.join(program), &format!("#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {program} \"$@\"\n"));
     Ok(format!("{}:{path}", folder.display()))
 }
 

@@ -1,6 +1,5 @@
 //! Networks under each harness, and for an ordinary user.
 
-use std::fs;
 use std::process::Command;
 
 use peer::prelude::*;
@@ -47,7 +46,7 @@ async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
     // That user cannot enter the directories of root.
     let (folder, etcd) = (Folder::new(), crate::etcd::program);
     for (name, program) in [("tests", std::env::current_exe()?), ("etcd", etcd("etcd")), ("etcdctl", etcd("etcdctl"))] {
-        fs::copy(program, folder.path(name))?;
+        copy_program(&program, &folder.path(name));
     }
     let (home, mut tests) = (folder.path(""), command(installed("setpriv", "util-linux")));
     std::os::unix::fs::chown(&home, Some(1), Some(1))?;

@@ -65,7 +65,7 @@ async fn redis_is_ready_when_it_says_so_or_listens_or_answers() -> peer::Result 
         // It names the signal unless it is still loading its data.
         says(last_words(&server).await, &["Received ", "bye bye"]);
         assert_eq!(working_in(&folder.path("")), <[String; 0]>::default());
-        drop(TcpListener::bind((Ipv4Addr::LOCALHOST, port))?);
+        can_bind(port)?;
     }
     Ok(())
 }

@@ -140,8 +140,20 @@ fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> 
 #[cfg(test)]
 mod tests {
     use std::net::{TcpListener, UdpSocket};
+    use std::time::Duration;
 
     use super::*;
+    use crate::util::timeouts::Deadline;
+
+    /// Waits for a dropped socket to close. A child that another test is spawning could hold a copy of it.
+    #[track_caller]
+    fn after_close(is_closed: impl Fn() -> bool) {
+        let deadline = Deadline::after(Duration::from_secs(30));
+        while !is_closed() {
+            assert!(!deadline.left().is_zero(), "the socket is still open");
+            std::thread::yield_now();
+        }
+    }
 
     #[test]
     fn the_best_ports_are_selected() {
@@ -161,7 +173,7 @@ mod tests {
             let held = NameLease::take(&name).unwrap();
             assert_eq!(NameLease::take(&name).unwrap_err().kind(), io::ErrorKind::AddrInUse);
             drop(held);
-            NameLease::take(&name).unwrap();
+            after_close(|| NameLease::take(&name).is_ok());
         }
     }
 
@@ -169,16 +181,17 @@ mod tests {
     fn a_port_in_use_is_not_free() {
         let ports = Ports::default();
         let port = ports.lease().unwrap();
-        assert!(is_free(port).unwrap());
+        after_close(|| is_free(port).unwrap());
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
             // A machine without IPv6 has nothing to collide with.
             let Ok(listener) = TcpListener::bind((address, port)) else { continue };
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);
+            after_close(|| is_free(port).unwrap());
             let socket = UdpSocket::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(socket);
-            assert!(is_free(port).unwrap(), "{address}");
+            after_close(|| is_free(port).unwrap());
         }
     }
 }

@@ -1,13 +1,12 @@
 //! Names, addresses, flags and installations of Erlang nodes.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use peer::erlang::{self, Atom, Erlang};
 use peer::prelude::*;
 use support::installed::installed;
-use support::{command, run, says};
+use support::{command, run, says, write_program};
 
 use super::{CONNECTIONS, erlang};
 use crate::sockets::listeners;
@@ -114,8 +113,7 @@ async fn shims_of_a_version_manager_work() -> peer::Result {
         fs::create_dir_all(&installs)?;
         std::os::unix::fs::symlink(real.ancestors().nth(2).unwrap(), installs.join("1.0"))?;
         let shim = home.join("shims").join(program);
-        fs::write(&shim, format!("#!/bin/sh\nexec \"$HOME/installs/{tool}/1.0/bin/{program}\" \"$@\"\n"))?;
-        fs::set_permissions(shim, fs::Permissions::from_mode(0o755))?;
+        write_program(&shim, &format!("#!/bin/sh\nexec \"$HOME/installs/{tool}/1.0/bin/{program}\" \"$@\"\n"));
     }
     let path = format!("{}/shims:{}", home.display(), std::env::var("PATH")?);
     let mut test = command(std::env::current_exe()?);

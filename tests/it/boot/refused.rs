@@ -42,10 +42,7 @@ async fn a_file_that_is_not_executable(nodes: Nodes) {
 async fn a_file_that_is_not_a_program() {
     let folder = Folder::new();
     let program = folder.path("mydb");
-    // A child writes the file. If this process did, a child of another thread could still have it open for writing, and
-    // the kernel would not execute it.
-    let write = r#"printf '\001\002\003 no program' > "$0" && chmod 755 "$0""#;
-    assert!(std::process::Command::new("sh").args(["-c", write]).arg(&program).status().unwrap().success());
+    write_program(&program, "\x01\x02\x03 no program");
     let error = refused(ct_peer!({ exec: &program })).await;
     assert!(error.is_boot_failed());
     says(&error, &[&program.display().to_string(), "xec format error", "add a `#!` line"]);

@@ -293,16 +293,8 @@ async fn boot_steps_are_reported(connection: Connection) -> peer::Result {
 async fn strangers_do_not_delay_the_boot() -> peer::Result {
     let fifo = Fifo::new();
     let mut boots = peer::BootNotices::new();
-    // Another process may take this free port first. Then the loop tries the next one.
-    let (peer, port) = loop {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-        let exec = through_shell(": < \"$0\"; exec \"$@\"", &fifo.0);
-        let start = ct_peer!({ connection: Connection::Tcp(port), exec: exec, wait_boot: boots.tagged("it") });
-        match start.await {
-            Ok(peer) => break (peer, port),
-            Err(error) => assert!(error.is_bad_option(), "{error}"),
-        }
-    };
+    let (port, exec) = (peer::free_port()?, through_shell(": < \"$0\"; exec \"$@\"", &fifo.0));
+    let peer = ct_peer!({ connection: Connection::Tcp(port), exec: exec, wait_boot: boots.tagged("it") }).await?;
     let _silent: Vec<_> = (0..10).map(|_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap()).collect();
     let mut wrong = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     wrong.write_all(b"GET / HTTP/1.1\r\n\r\n")?;
@@ -315,7 +307,7 @@ async fn strangers_do_not_delay_the_boot() -> peer::Result {
 
 #[peer_test]
 async fn a_port_is_free_again() -> peer::Result {
-    let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
+    let port = peer::free_port()?;
     for _ in 0..3 {
         let peer = ct_peer!({ connection: Connection::Tcp(port) }).await?;
         // The origin closes the port when its peer has connected. A process that is being spawned holds a copy of the

@@ -52,7 +52,7 @@ impl Gated {
         let executable = gate.0.clone();
         gate.0.as_mut_os_string().push(".dwp");
         fs::rename(&executable, &gate.0)?;
-        fs::hard_link(original, &executable).or_else(|_| fs::copy(original, &executable).map(drop))?;
+        fs::hard_link(original, &executable).unwrap_or_else(|_| copy_program(original, &executable));
         Ok(Self { executable, gate })
     }
 

@@ -137,10 +137,7 @@ fn public_copy(folder: &Folder) -> std::path::PathBuf {
     let everybody = |path: &Path| std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
     everybody(&folder.path(""));
     let copy = folder.path("limits");
-    // A child copies the file. If this process did, a child of another test could still have it open for writing, and
-    // the kernel would not execute it.
-    let copied = std::process::Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&copy).status();
-    assert!(copied.unwrap().success());
+    copy_program(&std::env::current_exe().unwrap(), &copy);
     everybody(&copy);
     copy
 }

@@ -123,7 +123,7 @@ async fn by_a_port() -> peer::Result {
         assert!(error.is_bad_option(), "{error}");
         says(&error, &["option `ready", &format!("another process already listens on 127.0.0.1:{port}"), "free port"]);
         peer.stop().await?;
-        drop(TcpListener::bind((Ipv4Addr::LOCALHOST, port))?);
+        can_bind(port)?;
     }
     Ok(())
 }
@@ -209,6 +209,23 @@ async fn a_probe_that_times_out_is_killed_and_reported() {
     says(&error, &["not ready within 6s", "its last run: still running after 5s: killed", "thinking"]);
 }
 
+/// Asserts that the start times out, and that its error has `words`. On a busy machine the program may not have run
+/// when the time is over, so the time doubles until the error has them.
+async fn times_out(options: StartOptions, words: &[&str]) -> peer::Error {
+    let mut limit = SOON;
+    loop {
+        let error = refused(peer::start_link(options.clone().wait_boot(WaitBoot::For(limit)))).await;
+        assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
+        assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
+        says(&error, &[&format!("not ready within {limit:?}: waited for"), "command line: sh -c"]);
+        limit *= 2;
+        if limit > DEADLINE / 4 || words.iter().all(|word| error.to_string().contains(word)) {
+            says(&error, words);
+            return error;
+        }
+    }
+}
+
 #[peer_test]
 async fn a_boot_time_out_reports_what_it_waited_for() {
     let folder = Folder::new();
@@ -227,17 +244,12 @@ async fn a_boot_time_out_reports_what_it_waited_for() {
     ];
     for (ready, said) in cases {
         let options = shell("echo starting; exec sleep 1000", []).ready(ready);
-        let error = refused(peer::start_link(options.wait_boot(WaitBoot::For(SOON * 2)))).await;
-        assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
-        assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
-        says(&error, &["not ready within 600ms: waited for", "command line: sh -c", "`wait_boot`", "| starting"]);
-        says(&error, said);
+        let error = times_out(options, &[said, &["`wait_boot`", "| starting"]].concat()).await;
         assert!(!error.to_string().contains("closed its output"), "{error}");
     }
     // This program has closed its output, so the origin cannot see its lines.
     let options = shell("exec >&- 2>&-; exec sleep 1000", []).ready(Ready::Line("Ready"));
-    let error = refused(peer::start_link(options.wait_boot(WaitBoot::For(SOON)))).await;
-    says(&error, &["a line that contains \"Ready\"", "it has closed its output"]);
+    times_out(options, &["a line that contains \"Ready\"", "it has closed its output"]).await;
 }
 
 #[peer_test]

@@ -53,7 +53,7 @@ fn prepare(own: &str) -> peer::Result<Folder> {
     installed("git", "git");
     let folder = Folder::new();
     run(command("sh").args(["-ec", REPOSITORY]).current_dir(folder.path(""))).passed();
-    run(command("cp").arg(std::env::current_exe()?).arg(folder.path(own))).passed();
+    copy_program(&std::env::current_exe()?, &folder.path(own));
     Ok(folder)
 }
 

@@ -1,12 +1,9 @@
 //! Runs tests in processes of their own, and lists the processes of this machine.
 
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::process::{command, run, within};
+use crate::process::{command, run};
 
 /// A command that runs an ignored test of the calling module in its own process and shows its output.
 ///
@@ -45,19 +42,6 @@ pub fn variable(name: &str) -> String {
 /// The port that the driving test listens on.
 pub fn driver_port() -> u16 {
     variable("PEER_TEST_PORT").parse().unwrap()
-}
-
-/// Unblocks a process that reads a line from `fifo`, and removes the fifo.
-///
-/// A fifo can hold back only one reader. A child that another test spawns meanwhile has a copy of the writing end until
-/// it executes its program. A second reader would find that writer, and then read the end of the file.
-#[track_caller]
-pub fn release(fifo: &Path) {
-    let path = fifo.to_owned();
-    let open = move || OpenOptions::new().write(true).open(path);
-    let mut writer = within("the reader of a fifo", open).expect("each fifo should be released only once");
-    std::fs::remove_file(fifo).unwrap();
-    writer.write_all(b"go\n").unwrap();
 }
 
 /// All processes of this machine, also those that are not reaped yet.

@@ -1,13 +1,13 @@
 //! A peer that becomes a node only when the test says so, and strangers on its control port until then.
 
 use std::io::{ErrorKind, Read};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
 
 use peer::BootNotices;
 use peer::prelude::*;
 
-use crate::driven::release;
+use crate::inherited::release;
 use crate::peers::goes_on;
 use crate::process::{DEADLINE, Folder};
 
@@ -32,17 +32,10 @@ impl Late {
         let folder = Folder::new();
         let fifo = folder.fifo("fifo");
         let exec = [&["-c", script, fifo.to_str().unwrap()], args].concat();
-        loop {
-            // Another process may take this free port before the origin listens on it. Then the loop tries the next
-            // one.
-            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
-            let notices = BootNotices::new();
-            let options = StartOptions::new().exec(("sh", exec.clone())).connection(Connection::Tcp(port));
-            match peer::start_link(options.wait_boot(notices.tagged("late"))).await {
-                Ok(peer) => return Self { peer, port, notices, fifo, _folder: folder },
-                Err(error) => assert!(error.is_bad_option(), "{error}"),
-            }
-        }
+        let (port, notices) = (peer::free_port().unwrap(), BootNotices::new());
+        let options = StartOptions::new().exec(("sh", exec)).connection(Connection::Tcp(port));
+        let peer = peer::start_link(options.wait_boot(notices.tagged("late"))).await.unwrap();
+        Self { peer, port, notices, fifo, _folder: folder }
     }
 
     pub fn stranger(&self) -> TcpStream {

@@ -6,6 +6,7 @@ pub mod bench;
 pub mod budget;
 mod driven;
 pub mod dumps;
+mod inherited;
 pub mod installed;
 mod late;
 mod lifeline;
@@ -17,6 +18,7 @@ pub mod sshd;
 pub mod suite;
 
 pub use driven::*;
+pub use inherited::*;
 pub use late::*;
 pub use lifeline::*;
 pub use peers::*;

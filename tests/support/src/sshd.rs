@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use peer::prelude::*;
 
+use crate::inherited::write_program;
 use crate::installed::installed;
 
 /// Runs the server in a mount namespace, where the users exist and `/run` is empty.
@@ -165,8 +166,7 @@ impl Sshd {
             real.display()
         );
         fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("ssh"), script).unwrap();
-        fs::set_permissions(folder.join("ssh"), Permissions::from_mode(0o755)).unwrap();
+        write_program(&folder.join("ssh"), &script);
         let path = std::env::var("PATH").unwrap();
         command.env("PATH", format!("{}:{path}", folder.display()))
     }

@@ -4,15 +4,21 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
+use tokio::net::TcpSocket;
+
 use super::{Search, connect};
 use crate::util::io_thread;
 
 /// A port without a listener, which Linux may also choose as the source port of a connection.
 fn even_port() -> SocketAddr {
+    // These sockets do not listen, since a child that another test is spawning could hold a copy of them.
+    let bind = |port| {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
+        socket.local_addr()
+    };
     loop {
-        let any = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
-        let even = SocketAddr::new(any.ip(), any.port() & !1);
-        if TcpListener::bind(even).is_ok() {
+        if let Ok(even) = bind(bind(0).unwrap().port() & !1) {
             return even;
         }
     }
