@@ -19,7 +19,7 @@ use crate::api::mailbox::Message;
 use crate::api::options::Connection;
 use crate::api::owner::PeerEvent;
 use crate::diag::reason::Reason;
-use crate::os::crash_notice::CrashNotice;
+use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::protocol::link::handshake::{self, Hello};
 use crate::protocol::link::reader::{Read, Reader};
 use crate::protocol::link::tcp::{Caller, Listener};
@@ -308,17 +308,20 @@ pub(super) async fn relay_console(
     mut ending: watch::Receiver<bool>,
     mut seen: impl FnMut(&[u8]) + Send,
 ) {
-    let mut buffer = vec![0; 8 << 10];
+    let (mut buffer, mut joiner) = (vec![0; 8 << 10], NoticeJoiner::default());
     loop {
         let bytes = tokio::select! {
             biased;
             () = io_thread::is_set(&mut ending) => break,
             read = reader.read(&mut buffer) => match read {
                 Ok(bytes) if bytes > 0 => bytes,
-                _ => return probe_link(&peer),
+                _ => {
+                    peer.console.print(source, joiner.rest());
+                    return probe_link(&peer);
+                }
             },
         };
-        print(&peer, source, &buffer[..bytes]);
+        print(&peer, source, &joiner.push(&buffer[..bytes]));
         seen(&buffer[..bytes]);
         // A peer that prints without pause must not keep the I/O thread busy.
         if bytes == buffer.len() {
@@ -326,14 +329,17 @@ pub(super) async fn relay_console(
         }
     }
     let mut drained = 0;
-    while drained < DRAINED {
-        match reader.read_now(&mut buffer) {
-            Read::Bytes(bytes) => print(&peer, source, &buffer[..bytes]),
-            Read::Nothing | Read::End => return,
-        }
+    while drained < DRAINED
+        && let Read::Bytes(bytes) = reader.read_now(&mut buffer)
+    {
+        print(&peer, source, &joiner.push(&buffer[..bytes]));
         drained += buffer.len();
     }
-    peer.console.note("a process that left the node's process group is still printing; its output is no longer shown");
+    peer.console.print(source, joiner.rest());
+    if drained >= DRAINED {
+        peer.console
+            .note("a process that left the node's process group is still printing; its output is no longer shown");
+    }
 }
 
 /// Pings a node whose console has closed. If it has closed all descriptors, its blocked read keeps the socket open until

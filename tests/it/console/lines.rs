@@ -50,6 +50,28 @@ async fn the_last_output_arrives_however_a_node_ends() -> peer::Result {
 }
 
 #[remote]
+fn print_at_once(text: String) {
+    std::io::stderr().write_all(text.as_bytes()).unwrap();
+}
+
+/// The origin reads the output of a function before its reply, so it reads the two parts separately.
+#[peer_test]
+async fn a_crash_notice_that_arrives_in_two_reads_is_not_output() -> peer::Result {
+    let peer = peer::start(()).await?;
+    for part in ["before \x1epeer lo", "oks at 1 2 3 0\nafter \x1epeer"] {
+        peer.call(print_at_once, (part.to_owned(),)).await?;
+    }
+    peer.call(end_at_once, ()).await.unwrap_err();
+    assert_eq!(peer.output(), ["before after \x1epeer"]);
+    Ok(())
+}
+
+#[remote]
+fn end_at_once() {
+    peer::node::halt(0);
+}
+
+#[remote]
 fn children_print() {
     let run = |script: &str| assert!(Command::new("sh").args(["-c", script]).status().unwrap().success());
     println!("1 node, standard output");

@@ -3,6 +3,7 @@
 //! The node waits for the look, and its connection may be locked by the thread that crashes. So this is a line of the
 //! console, which the origin does not show.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
@@ -10,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Begins the line. Programs do not print its first character.
 const MARK: &str = "\x1epeer looks at ";
+/// No line is longer: each of its four numbers has at most 16 digits.
+const LONGEST: usize = 96;
 
 /// The program counter, the stack pointer, the frame pointer, and the link register if the processor has one.
 pub(crate) type FrameRegisters = [u64; 4];
@@ -32,7 +35,7 @@ pub(crate) struct CrashReport {
 
 /// A text of limited size, since a signal handler may not allocate.
 pub(crate) struct Line {
-    bytes: [u8; 96],
+    bytes: [u8; LONGEST],
     length: usize,
 }
 
@@ -53,8 +56,8 @@ impl Write for Line {
 
 impl CrashNotice {
     pub(crate) fn line(&self) -> Line {
-        let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; 96], length: 0 });
-        // It fits: each number has at most 16 digits.
+        let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; LONGEST], length: 0 });
+        // It always fits.
         let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
         line
     }
@@ -71,9 +74,61 @@ impl CrashNotice {
     }
 }
 
+/// Joins a notice that two reads of the console have split.
+#[derive(Default)]
+pub(crate) struct NoticeJoiner {
+    held: Vec<u8>,
+}
+
+impl NoticeJoiner {
+    /// Returns the output that can be passed on. Holds back its end if that may be the beginning of a notice.
+    pub(crate) fn push<'a>(&mut self, printed: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.held.is_empty() && unfinished_notice(printed).is_none() {
+            return printed.into();
+        }
+        let mut joined = [&self.held, printed].concat();
+        self.held = joined.split_off(unfinished_notice(&joined).unwrap_or(joined.len()));
+        joined.into()
+    }
+
+    /// What is held back. When the console has ended, it is ordinary output.
+    pub(crate) fn rest(&self) -> &[u8] {
+        &self.held
+    }
+}
+
+/// Where the end of `printed` begins to look like a notice without its line break.
+fn unfinished_notice(printed: &[u8]) -> Option<usize> {
+    let (mark, from) = (MARK.as_bytes(), printed.len().saturating_sub(LONGEST));
+    let start = from + printed[from..].iter().rposition(|byte| *byte == mark[0])?;
+    let end = &printed[start..];
+    (mark.starts_with(end) || end.starts_with(mark) && !end.contains(&b'\n')).then_some(start)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_notice_is_joined_wherever_it_is_split() {
+        let notice = CrashNotice { registers: [u64::MAX; 4] };
+        let printed = [b"\x1elistening\x1e", notice.line().bytes(), b"bye\x1epeer"].concat();
+        for size in 1..=printed.len() {
+            let mut joiner = NoticeJoiner::default();
+            let pieces: Vec<_> = printed.chunks(size).map(|piece| joiner.push(piece)).collect();
+            let found: Vec<_> = pieces.iter().filter_map(|piece| Some(CrashNotice::find(piece)?.1)).collect();
+            assert_eq!(found, [notice], "pieces of {size}");
+            assert_eq!([&pieces.concat(), joiner.rest()].concat(), printed, "pieces of {size}");
+        }
+    }
+
+    #[test]
+    fn other_output_is_not_held_back() {
+        let endless = format!("{MARK}{}", "1".repeat(LONGEST));
+        for printed in ["prompt: ", "\x1e{\"record\": 1}", "\x1epeer looks at x\n", &endless] {
+            assert_eq!(NoticeJoiner::default().push(printed.as_bytes()), printed.as_bytes());
+        }
+    }
 
     #[test]
     fn a_notice_is_found_between_other_output() {
