@@ -50,6 +50,11 @@ impl ThreadStatus {
         self.0.contains("\nState:\tS")
     }
 
+    /// Whether it waits in the kernel where no signal interrupts it, as it does for a disk.
+    pub(crate) fn is_uninterruptible(&self) -> bool {
+        self.0.contains("\nState:\tD")
+    }
+
     /// How often it has given up its processor to wait.
     pub(super) fn waits(&self) -> Option<u64> {
         self.0.rsplit_once("\nvoluntary_ctxt_switches:\t")?.1.lines().next()?.parse().ok()

@@ -84,7 +84,8 @@ impl Tracer {
 }
 
 /// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Leaves out the threads
-/// that have ended, that the kernel refuses to trace, and that do not stop within `limit` because they wait for a disk.
+/// that have ended, that the kernel refuses to trace, and that do not stop within `limit` because they wait for a disk
+/// or a processor.
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
     // The id of an ended process may have been reused, so the newest tracer counts.
     let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);

@@ -27,7 +27,8 @@ pub(super) struct Search {
 
 impl Search {
     /// Reads the stacks of waiting threads from outside. Stops a thread only if it is suspect and that tells too little.
-    /// The result is `Unknown` if a thread that is known to have entered a handler could not be examined.
+    /// The result is `Unknown` if a thread that is known to have entered a handler could not be examined, or if a suspect
+    /// thread got no processor in time to stop.
     pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
@@ -67,6 +68,9 @@ impl Search {
         let may_be_inside = |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
         let is_missed =
             unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
+        // A thread that waits for a disk has been read from outside, and may wait for as long as the test holds its sync.
+        let is_starved = |tid: &u32| ThreadStatus::read(*tid).is_some_and(|status| !status.is_uninterruptible());
+        let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 

@@ -167,7 +167,7 @@ impl Session {
         let was_stopped = stopped().any(|stop| stop.cause == StopCause::JobControl);
         let registers = |tid: &u32| Some((*tid, Snapshot::read(*tid).ok()?.for_unwinding()));
         let threads = request.tids.iter().filter(|tid| !running.contains(tid)).filter_map(registers).collect();
-        request.answer(threads, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
+        request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }
 
     /// Returns false if the session is over.

@@ -46,6 +46,8 @@ pub(super) struct HaltRequest {
 /// Stopped threads. They run again when this is dropped, or when this process is killed.
 pub(crate) struct Halt {
     pub(crate) threads: Vec<(u32, Registers)>,
+    /// The threads that were asked to stop, and have not stopped in time.
+    pub(crate) late: Vec<u32>,
     /// Whether a signal such as SIGSTOP had stopped them before.
     pub(crate) was_stopped: bool,
     release: mpsc::Sender<mpsc::Sender<()>>,
@@ -58,9 +60,15 @@ impl HaltRequest {
     }
 
     /// Answers, waits until the [`Halt`] is dropped, and calls `resume`.
-    pub(super) fn answer(self, threads: Vec<(u32, Registers)>, was_stopped: bool, resume: impl FnOnce()) {
+    pub(super) fn answer(
+        self,
+        threads: Vec<(u32, Registers)>,
+        late: Vec<u32>,
+        was_stopped: bool,
+        resume: impl FnOnce(),
+    ) {
         let (release, released) = mpsc::channel();
-        if let Err(mpsc::SendError(halt)) = self.answer.send(Halt { threads, was_stopped, release }) {
+        if let Err(mpsc::SendError(halt)) = self.answer.send(Halt { threads, late, was_stopped, release }) {
             // The requester has given up. With the receiver gone, the drop of `halt` waits for nothing.
             drop(released);
             drop(halt);
