@@ -19,7 +19,7 @@ async fn main() -> io::Result<()> {
     let plan = std::env::args().nth(2).map(std::fs::File::open).transpose()?;
     node.started();
     // busy: main works before it chooses how it ends, until this file has content. A stop arrives in that time. Nothing
-    // here waits, not even for a disk: a graceful stop gives main a limited time after its first wait.
+    // here waits, since a graceful stop gives main a limited time after its first wait.
     if let Some(file) = plan {
         while file.metadata()?.len() == 0 {}
     }

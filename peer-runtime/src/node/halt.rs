@@ -202,8 +202,8 @@ fn wait_for_main() {
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
         // The deadline starts when main first waits. On a busy machine main may not have run yet, and its first wait
-        // may be for the lock of the plan. A page fault looks like a wait until it is over, so each round asks again.
-        deadline = has_waited().map(|_| deadline.unwrap_or_else(|| Deadline::after(STOP_HOOK_WAIT)));
+        // may be for the lock of the plan.
+        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this polls. The wait below also gives the code behind the handler
         // time to get ready.
         let is_handled = os::handles(Signal::TERM);

@@ -13,8 +13,8 @@ impl MainThread {
         Self(Activity::read())
     }
 
-    /// Whether it has waited since that moment. Also `true` if the kernel does not tell. The answer is wrong for as
-    /// long as the thread is inside a page fault.
+    /// Whether it has waited since that moment. This is an estimate from the kernel's counters, and `true` without
+    /// them.
     pub(crate) fn has_waited_since(&self) -> bool {
         self.0.zip(Activity::read()).is_none_or(|(before, now)| now.has_waited_since(before))
     }
@@ -22,8 +22,9 @@ impl MainThread {
 
 #[derive(Clone, Copy, Debug)]
 struct Activity {
-    is_asleep: bool,
-    /// How often it has given up its processor.
+    /// The letter that `ps` shows.
+    state: u8,
+    /// How often it has given up its processor voluntarily.
     switches: u64,
     /// How often it has needed a page that was not in memory.
     major_faults: u64,
@@ -35,16 +36,18 @@ impl Activity {
         let stat = fs::read(format!("/proc/self/task/{pid}/stat")).ok()?;
         let mut fields = processes::after_name(&stat)?;
         // The 3rd and the 12th field of all.
-        let (is_asleep, major_faults) = (fields.next()? == "S", fields.nth(8)?.parse().ok()?);
+        let (state, major_faults) = (fields.next()?.bytes().next()?, fields.nth(8)?.parse().ok()?);
         let status = fs::read_to_string("/proc/self/status").ok()?;
         let switches = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
-        Some(Self { is_asleep, switches: switches.trim().parse().ok()?, major_faults })
+        Some(Self { state, switches: switches.trim().parse().ok()?, major_faults })
     }
 
-    /// A busy thread gives up its processor, too, while the kernel reads its code from the disk. Some major faults need
-    /// no switch and so cancel a real wait, which the state then shows.
+    /// Subtracts one switch for each major fault: a busy thread gives up its processor, too, while the kernel reads its
+    /// code from the disk. Some faults need no switch, so a sleeping thread has waited whatever the counters say.
     fn has_waited_since(self, before: Self) -> bool {
-        self.is_asleep || self.switches + before.major_faults > before.switches + self.major_faults
+        // The kernel counts a fault only when it is over.
+        let faults = self.major_faults + u64::from(self.state == b'D');
+        self.state == b'S' || self.switches + before.major_faults > before.switches + faults
     }
 }
 
@@ -54,14 +57,16 @@ mod tests {
 
     #[test]
     fn a_page_fault_is_not_a_wait() {
-        let before = Activity { is_asleep: false, switches: 10, major_faults: 4 };
+        let before = Activity { state: b'R', switches: 10, major_faults: 4 };
         let has_waited =
-            |is_asleep, switches, major_faults| Activity { is_asleep, switches, major_faults }.has_waited_since(before);
-        assert!(!has_waited(false, 10, 4));
-        assert!(!has_waited(false, 12, 6));
-        assert!(!has_waited(false, 10, 5));
-        assert!(has_waited(false, 11, 4));
-        assert!(has_waited(false, 13, 6));
-        assert!(has_waited(true, 11, 5));
+            |state, switches, major_faults| Activity { state, switches, major_faults }.has_waited_since(before);
+        assert!(!has_waited(b'R', 10, 4));
+        assert!(!has_waited(b'R', 12, 6));
+        assert!(!has_waited(b'R', 10, 5));
+        assert!(has_waited(b'R', 11, 4));
+        assert!(has_waited(b'R', 13, 6));
+        assert!(has_waited(b'S', 11, 5));
+        assert!(!has_waited(b'D', 11, 4));
+        assert!(has_waited(b'D', 12, 4));
     }
 }
