@@ -87,7 +87,7 @@ mod calls {
             }
         };
         soon("the time-out", signalling).await;
-        says(last_words(&peer).await, &[&format!("Some({}), early: false", libc::EAGAIN)]);
+        says(format!("{:?}", peer.output()), &[&format!("Some({}), early: false", libc::EAGAIN)]);
     }
 }
 

@@ -31,7 +31,11 @@ async fn unnoticed() -> peer::Result {
     let program = ct_peer!(options.own_dir(true)).await?;
     program.input("\n")?;
     let process = format!("/proc/{}", program.os_pid().unwrap());
-    let stays = || program.output().iter().any(|line| line.text() == "staying");
+    // Without tracing, only a thread that waits can be examined.
+    let waits =
+        || std::fs::read_to_string(format!("{process}/status")).is_ok_and(|status| status.contains("State:\tS"));
+    let must_wait = variable("WATCH") == "Off" && !steps.contains("spin");
+    let stays = || program.output().iter().any(|line| line.text() == "staying") && (!must_wait || waits());
     Ok(eventually(DEADLINE, || async { stays() || !std::fs::exists(&process).unwrap() }).await?)
 }
 

@@ -4,6 +4,8 @@ use std::future::{pending, ready};
 
 use peer::history::{History, RegisterInput, Registers};
 use peer::nemesis::Nemesis;
+use std::path::Path;
+
 use peer::prelude::*;
 use support::{DEADLINE, Ran, driven, run, sum};
 
@@ -130,17 +132,19 @@ async fn an_error_that_stays_in_a_node_excuses_no_crash() {
     ran("casts_a_barrier").failed().says(&["crashed unnoticed", EXITED]);
 }
 
-/// A program that exits with status 3 in its second boot.
-async fn unable_to_recover() -> peer::Result<Peer> {
-    let script = "test -e log && exit 3; touch log; echo up; exec sleep 1000";
-    Ok(ct_peer!({ program: ("sh", ["-c", script]), own_dir: true, ready: Ready::Line("up") }).await?)
+/// A program that exits with status 3 in its second boot, once the test has released `fifo`.
+async fn unable_to_recover(fifo: &Path) -> peer::Result<Peer> {
+    let script = r#"test -e log && { read -r line < "$0"; exit 3; }; touch log; echo up; exec sleep 1000"#;
+    Ok(ct_peer!({ program: ("sh", ["-c", script]), args: [fifo], own_dir: true, ready: Ready::Line("up") }).await?)
 }
 
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn drops_a_restart() -> peer::Result {
-    let server = unable_to_recover().await?;
+    let fifo = support::Fifo::new();
+    let server = unable_to_recover(&fifo.0).await?;
     drop(support::sent(Box::pin(server.restart())));
+    fifo.open().await;
     support::until("the crash", async || format!("{server:?}").contains("Down(Exited(3))")).await;
     Ok(())
 }
@@ -148,7 +152,10 @@ async fn drops_a_restart() -> peer::Result {
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn awaits_a_restart() -> peer::Result {
-    assert!(unable_to_recover().await?.restart().await.unwrap_err().is_boot_failed());
+    let fifo = support::Fifo::new();
+    let server = unable_to_recover(&fifo.0).await?;
+    let (restarted, ()) = tokio::join!(server.restart(), fifo.open());
+    assert!(restarted.unwrap_err().is_boot_failed());
     Ok(())
 }
 

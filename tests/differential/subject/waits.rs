@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 use libc::c_int;
 
 const TIMEOUT: Duration = Duration::from_millis(300);
+/// The time-out of a call that a handled signal ends. A slow machine has this long to deliver the signal.
+const LONG_TIMEOUT: Duration = Duration::from_secs(8);
 /// Between two signals: far less than the time-out.
 const GAP: Duration = Duration::from_millis(20);
 /// How many signals a sender sends. They last thirty times as long as the time-out.
@@ -19,14 +21,15 @@ const SIGNALS: u32 = 450;
 
 /// Makes a call that times out, and prints how it has ended.
 pub(crate) fn wait(call: &str, noise: &str) {
-    let mut call_it = prepare(call);
+    let timeout = if noise == "handled" { LONG_TIMEOUT } else { TIMEOUT };
+    let mut call_it = prepare(call, timeout);
     let senders = make_noise(noise);
     let start = Instant::now();
     let result = call_it();
     let outcome =
         if result < 0 { format!("{:?}", io::Error::last_os_error().raw_os_error()) } else { result.to_string() };
     // The kernel counts the time-out of a socket in ticks of up to 10 ms.
-    let is_early = start.elapsed() < TIMEOUT - Duration::from_millis(10);
+    let is_early = start.elapsed() < timeout - Duration::from_millis(10);
     let has_outlasted = senders.iter().filter(|sender| !stop(**sender)).count() == senders.len().max(1);
     println!("{call} with {noise}: {outcome}, early: {is_early}, outlasted the signals: {has_outlasted}");
 }
@@ -56,12 +59,12 @@ pub(crate) fn transfer(call: &str) {
     println!("{call}: {count} bytes, intact: {}", received == data);
 }
 
-fn prepare(call: &str) -> Box<dyn FnMut() -> isize> {
-    let time = libc::timespec { tv_sec: 0, tv_nsec: TIMEOUT.subsec_nanos().into() };
-    let millis = TIMEOUT.as_millis() as c_int;
+fn prepare(call: &str, timeout: Duration) -> Box<dyn FnMut() -> isize> {
+    let time = libc::timespec { tv_sec: timeout.as_secs() as _, tv_nsec: timeout.subsec_nanos().into() };
+    let millis = timeout.as_millis() as c_int;
     let pair = UnixStream::pair().unwrap();
     let fd = pair.0.as_raw_fd();
-    pair.0.set_read_timeout(Some(TIMEOUT)).unwrap();
+    pair.0.set_read_timeout(Some(timeout)).unwrap();
     std::mem::forget(pair);
     unsafe {
         match call {
@@ -69,12 +72,12 @@ fn prepare(call: &str) -> Box<dyn FnMut() -> isize> {
             "recv" => Box::new(move || libc::recv(fd, [0_u8].as_mut_ptr().cast(), 1, 0)),
             "send" => {
                 while libc::send(fd, [0_u8; 1024].as_ptr().cast(), 1024, libc::MSG_DONTWAIT) > 0 {}
-                set_timeout(fd, libc::SO_SNDTIMEO);
+                set_timeout(fd, libc::SO_SNDTIMEO, timeout);
                 Box::new(move || libc::send(fd, [0_u8; 1024].as_ptr().cast(), 1024, 0))
             }
             "accept" => {
                 let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-                set_timeout(listener.as_raw_fd(), libc::SO_RCVTIMEO);
+                set_timeout(listener.as_raw_fd(), libc::SO_RCVTIMEO, timeout);
                 Box::new(move || libc::accept(listener.as_raw_fd(), null_mut(), null_mut()) as isize)
             }
             "connect" => {
@@ -87,7 +90,7 @@ fn prepare(call: &str) -> Box<dyn FnMut() -> isize> {
                 libc::getsockname(listener.as_raw_fd(), &raw mut address, &raw mut size);
                 std::mem::forget((listener, first));
                 let fd = libc::socket(libc::AF_INET, libc::SOCK_STREAM, 0);
-                set_timeout(fd, libc::SO_SNDTIMEO);
+                set_timeout(fd, libc::SO_SNDTIMEO, timeout);
                 Box::new(move || libc::connect(fd, &raw const address, size) as isize)
             }
             "epoll_wait" => {
@@ -104,8 +107,8 @@ fn prepare(call: &str) -> Box<dyn FnMut() -> isize> {
     }
 }
 
-fn set_timeout(fd: c_int, option: c_int) {
-    let time = libc::timeval { tv_sec: 0, tv_usec: TIMEOUT.subsec_micros().into() };
+fn set_timeout(fd: c_int, option: c_int, timeout: Duration) {
+    let time = libc::timeval { tv_sec: timeout.as_secs() as _, tv_usec: timeout.subsec_micros().into() };
     unsafe { libc::setsockopt(fd, libc::SOL_SOCKET, option, (&raw const time).cast(), size_of_val(&time) as u32) };
 }
 

@@ -165,7 +165,7 @@ async fn a_kill_does_not_claim_a_node_that_died_behind_its_prefix() -> peer::Res
 async fn a_kill_does_not_claim_a_node_that_is_dying_behind_its_prefix() -> peer::Result {
     let exec = through_shell(r#""$@"; exec sleep 1000"#, "sh".as_ref());
     let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0) }).await?;
-    peer.call(fill_memory, ()).await?;
+    peer.call(fill_memory, ()).timeout(DEADLINE).await?;
     signal("KILL", peer.os_pid().unwrap());
     says(peer.kill().await.unwrap_err(), &["went down by itself first"]);
     assert_eq!(peer.gone().await, Reason::ConnectionClosed);

@@ -2,7 +2,6 @@
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
 
@@ -134,11 +133,9 @@ fn tasks_of(user: u32) -> usize {
 
 /// A copy of this executable that every user may run.
 fn public_copy(folder: &Folder) -> std::path::PathBuf {
-    let everybody = |path: &Path| std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
-    everybody(&folder.path(""));
+    std::fs::set_permissions(folder.path(""), std::fs::Permissions::from_mode(0o755)).unwrap();
     let copy = folder.path("limits");
     copy_program(&std::env::current_exe().unwrap(), &copy);
-    everybody(&copy);
     copy
 }
 

@@ -34,7 +34,8 @@ pub fn write_program(path: &Path, content: &str) {
 /// Copies an executable file in a child process, for the same reason as [`write_program`].
 #[track_caller]
 pub fn copy_program(from: &Path, to: &Path) {
-    assert!(Command::new("cp").args([from, to]).status().unwrap().success());
+    let copy = r#"cp "$0" "$1" && chmod 755 "$1""#;
+    assert!(Command::new("sh").args(["-c", copy]).args([from, to]).status().unwrap().success());
 }
 
 /// Fails if a server could not bind this loopback port. It does not listen, so a copy of its socket blocks no server.

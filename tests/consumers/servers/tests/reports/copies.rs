@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
+use std::time::Instant;
 
 use peer::prelude::*;
 use servers::queue_client::QueueClient;
@@ -16,6 +17,9 @@ const HEAP: u64 = 56;
 
 /// How long a test stays idle, in milliseconds. No event says that nothing is copied.
 const IDLE: u64 = 2000;
+
+/// How long a client waits for an answer. The heap must be copied in this time, also on a busy machine.
+const GIVES_UP: Duration = Duration::from_secs(6);
 
 /// A busy machine has delayed an answer for so long that a copy may be right.
 const LATE: &str = "an answer came late";
@@ -38,12 +42,15 @@ enum Client {
 
 impl Client {
     async fn of(server: Server, bug: &str) -> peer::Result<Self> {
-        let port = start(server, bug).await?;
+        Self::to(server, start(server, bug).await?).await
+    }
+
+    async fn to(server: Server, port: u16) -> peer::Result<Self> {
         if let Server::Shop = server {
-            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(IMPATIENT * 2)).build();
+            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(GIVES_UP)).build();
             return Ok(Self::Http1(config.new_agent(), port));
         }
-        let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(IMPATIENT * 2);
+        let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(GIVES_UP);
         Ok(Self::Http2(QueueClient::new(endpoint.http2_keep_alive_interval(IMPATIENT / 3).connect().await?)))
     }
 
@@ -53,6 +60,16 @@ impl Client {
                 agent.get(format!("http://127.0.0.1:{port}/{operation}")).call()?.body_mut().read_to_string()?;
             }
             Self::Http2(client) => drop(client.run(operation.to_owned()).await?),
+        }
+        Ok(())
+    }
+
+    /// Makes a request that the server answers, and says if that was late.
+    async fn answered(&mut self, operation: &str) -> peer::Result {
+        let began = Instant::now();
+        self.request(operation).await?;
+        if began.elapsed() > Duration::from_millis(250) {
+            println!("{LATE}");
         }
         Ok(())
     }
@@ -82,13 +99,14 @@ async fn answered() -> peer::Result {
     let mut clients = Vec::new();
     for (server, operation) in [(Server::Shop, "price"), (Server::Queue, "lease")] {
         for requests in [0, 1, 2, 50] {
-            let mut client = Client::of(server, "").await?;
+            let port = start(server, "").await?;
+            if requests == 0 {
+                // A server listens before it serves. Until then, it would not answer the preface of an idle client.
+                Client::to(server, port).await?.answered(operation).await?;
+            }
+            let mut client = Client::to(server, port).await?;
             for _ in 0..requests {
-                let began = std::time::Instant::now();
-                client.request(operation).await?;
-                if began.elapsed() > Duration::from_millis(250) {
-                    println!("{LATE}");
-                }
+                client.answered(operation).await?;
             }
             clients.push(client);
         }
@@ -155,7 +173,7 @@ async fn peer_trace_turns_copies_off_for_a_peer() {
 
 #[peer_test]
 async fn peer_trace_copies_after_any_request() {
-    assert!(peak("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1") > HEAP);
+    assert!(number_after("peak:", &output_of("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1")) > HEAP);
 }
 
 #[peer_test]
