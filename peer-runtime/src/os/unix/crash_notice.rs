@@ -64,6 +64,10 @@ impl CrashNotice {
 
     /// Finds a notice in what a node printed, and where it is.
     pub(crate) fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
+        // All output passes here, and without optimization `contains` is much faster than the search below.
+        if !printed.contains(&MARK.as_bytes()[0]) {
+            return None;
+        }
         let start = printed.windows(MARK.len()).position(|part| part == MARK.as_bytes())?;
         let end = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
         let numbers = std::str::from_utf8(&printed[start + MARK.len()..end]).ok()?;
