@@ -52,7 +52,9 @@ async fn talk(client: TcpStream, member: Member) -> io::Result<()> {
 async fn session(member: &Member) {
     let sessions = bug("std_mutex_across_await").then(|| SESSIONS.lock().unwrap());
     spawn_local(async { *SESSIONS.lock().unwrap() += 1 });
-    member.back_up(0).await.expect("a copy"); // <- std_mutex_across_await
+    // Always yields: on a busy machine, the answer to a request can be there at once.
+    tokio::task::yield_now().await; // <- std_mutex_across_await
+    member.back_up(0).await.expect("a copy");
     drop(sessions);
 }
 
