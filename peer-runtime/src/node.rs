@@ -117,7 +117,8 @@ impl Node {
     ///
     /// A test may stop the node right after this call. So register stop hooks, call [`stopping`] or handle SIGTERM
     /// before it. [`Shutdown::Graceful`](crate::Shutdown::Graceful) also waits for a main that does one of these right
-    /// after the call, until 500 ms after main first waits for something.
+    /// after the call, until 500 ms after main first waits for something. The kernel can make a busy thread wait, too,
+    /// so do not rely on more than 500 ms.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();
