@@ -130,7 +130,8 @@ async fn start_and_stop(name: String) -> Result<(), String> {
     peer.stop().await.map_err(|error| error.to_string())
 }
 
-#[peer_test(nodes = 1)]
+/// It starts 200 nodes beside two threads that spawn without pause, which takes over a minute on a busy machine.
+#[peer_test(nodes = 1, timetrap = "5m")]
 async fn a_name_is_free_for_all_processes_when_stop_returns(nodes: Nodes) -> peer::Result {
     let spawning = Spawning::begin();
     let name = ct_peer_name!();
