@@ -133,12 +133,10 @@ impl Function {
         }
     }
 
-    /// Rejects a test or a hook that is `const` or not `async`.
-    pub(crate) fn check_async(&self, errors: &mut Errors) {
+    /// Rejects a test or a hook that is `const`.
+    pub(crate) fn check_not_const(&self, errors: &mut Errors) {
         if let Some(word) = &self.signature.constness {
             errors.at(word, "this function cannot be const: remove `const`");
-        } else if self.signature.asyncness.is_none() {
-            errors.at(self.signature.fn_token, "this function must be async: write `async fn`");
         }
     }
 
@@ -160,13 +158,17 @@ impl Function {
         }
         let mut callee = self.callee();
         callee.set_span(self.result().map_or(callee.span(), |result| ends(result).0));
+        let mut call = quote!(#callee(#(#arguments),*));
+        if self.signature.asyncness.is_none() {
+            call = quote!(#private::synchronous(move || #call));
+        }
         Registered {
             checks: quote!(#(#checks)*),
             requires: quote!(&[#(#inputs),*]),
-            // Compiled for every test: without a closure, and with a single future, it compiles quickly.
+            // Compiled for every test: with a single future, it compiles quickly.
             run: quote! {
                 fn __run(_inputs: &#private::Inputs) -> #private::#future<'_> {
-                    #private::run(::std::boxed::Box::new(#callee(#(#arguments),*)), #outcome)
+                    #private::run(::std::boxed::Box::new(#call), #outcome)
                 }
             },
         }

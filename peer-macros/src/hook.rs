@@ -15,14 +15,14 @@ pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item
     let import = path::import(&path::face(&arguments, &mut errors));
     let entry = Function::read(&format!("#[{attribute}]"), item.clone(), &mut errors).map(|function| {
         function.check(&mut errors);
-        function.check_async(&mut errors);
+        function.check_not_const(&mut errors);
         entry(&function, moment, &import)
     });
     if !errors.is_empty() {
         return quote!(#item #errors);
     }
     quote! {
-        #[allow(clippy::unused_async, reason = "every hook is async")]
+        #[allow(clippy::unused_async, reason = "a hook may be async for its runtime")]
         #item
         #entry
     }
@@ -124,6 +124,6 @@ mod tests {
         );
         let text = expand("end_per_suite", "EndPerSuite", quote!(now), item.clone()).to_string();
         assert!(text.starts_with(&item.to_string()), "{text}");
-        assert_eq!(text.matches("compile_error").count(), 5, "{text}");
+        assert_eq!(text.matches("compile_error").count(), 4, "{text}");
     }
 }

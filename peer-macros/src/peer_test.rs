@@ -127,16 +127,13 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
     function.check(errors);
     if let Some(other) = function.attributes.iter().find(|attribute| makes_a_test(attribute)) {
         errors.at(other, "`#[peer_test]` already makes this function a test: remove this attribute");
-    } else if function.signature.asyncness.is_none() && was_written_by(function, "proptest_helper") {
-        let name = &function.signature.ident;
-        errors.at(
-            name,
-            "`proptest!` cannot contain an `async fn`: write `proptest!(|(x in 0..9)| { .. })` in the body of a test",
-        );
-    } else {
-        function.check_async(errors);
     }
-    let nodes = nodes(arguments).filter(|_| was_written_by(function, "local_async_serial_core"));
+    function.check_not_const(errors);
+    if let Some(flavor) = arguments.get("flavor").filter(|_| function.signature.asyncness.is_none()) {
+        errors.at(flavor, "a synchronous test has no runtime: remove `flavor`, or write `async fn`");
+    }
+    let is_serial = ["local_async_serial_core", "local_serial_core"].iter().any(|name| was_written_by(function, name));
+    let nodes = nodes(arguments).filter(|_| is_serial);
     let serial = function.attributes.iter().find(|attribute| name_of(attribute) == "serial");
     let serial = serial.filter(|_| function.parameters().next().is_some());
     if let Some(place) = nodes.map(|nodes| quote!(#nodes)).or_else(|| serial.map(|serial| quote!(#serial))) {
@@ -184,6 +181,7 @@ fn test(
     let Attributes { test, cfg, body: on_body, ignore, should_panic, .. } = sorted;
     let Function { visibility, signature, body: block, .. } = function;
     let (ident, name, place) = (&signature.ident, function.name(), path::place_of(signature.ident.span()));
+    let is_synchronous = signature.asyncness.is_none();
     let entry = path::entry(
         "TESTS",
         "Test",
@@ -194,6 +192,7 @@ fn test(
             ignore: #ignore,
             should_panic: #should_panic,
             requires: #requires,
+            is_synchronous: #is_synchronous,
             body: #private::Body::#body(__run),
             #fields
             ..#private::Test::DEFAULT
@@ -210,7 +209,7 @@ fn test(
 
         #in_tests
         #(#cfg)*
-        #[allow(clippy::unused_async, reason = "every test is async")]
+        #[allow(clippy::unused_async, reason = "a test may be async for its runtime")]
         const _: () = {
             #import
             #(#on_body)*
@@ -271,6 +270,6 @@ mod tests {
         );
         let text = expand(quote!(node = 1, everywhere), item).to_string();
         assert!(text.starts_with("fn plain < T > (self) { }"), "{text}");
-        assert_eq!(text.matches("compile_error").count(), 5, "{text}");
+        assert_eq!(text.matches("compile_error").count(), 4, "{text}");
     }
 }

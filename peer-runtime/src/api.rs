@@ -1,6 +1,7 @@
 //! The values that users pass to both origins and nodes: options, mailboxes and barriers.
 
 pub(crate) mod barrier;
+pub(crate) mod block_on;
 pub(crate) mod codec;
 pub(crate) mod eventually;
 pub(crate) mod ip;

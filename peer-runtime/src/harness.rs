@@ -1,14 +1,17 @@
 //! The test harness. Of `declare` <- `outcome` <- `event` <- `plan` <- `run`, each module imports only those to its
-//! left. `report` turns events into text. `cli` and `stock` connect `run` with `report`.
+//! left. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test` serves the tests that
+//! libtest runs itself, and `ending` concludes what outlives the tests.
 
 #[cfg(feature = "harness")]
 mod bundle;
 #[cfg(feature = "harness")]
 mod cli;
 mod declare;
+mod ending;
 mod event;
 mod everywhere;
 mod outcome;
+mod plain_test;
 mod plan;
 #[cfg(feature = "harness")]
 mod quit;
@@ -25,5 +28,6 @@ pub use cli::main;
 pub(crate) use declare::is_test_executable;
 pub use declare::*;
 pub(crate) use everywhere::FUNCTIONS;
+pub(crate) use plain_test::scope as plain_test_scope;
 pub use skip::{comment, ct_peer_or_skip, skip};
 pub use stock::run_test;

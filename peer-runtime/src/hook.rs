@@ -42,9 +42,11 @@ fn before_main(start: &os::Start) {
             return node::keep(prepared);
         }
         if is_test {
-            scope::has_no_root();
+            scope::has_peer_tests();
             client::run_by(std::os::unix::process::parent_id());
         }
+        #[cfg(feature = "test")]
+        scope::find_plain_tests(harness::plain_test_scope);
         return;
     };
     start.hide(at);

@@ -78,6 +78,7 @@ pub mod erlang {
     pub use crate::origin::erlang::Eval;
     pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
 }
+pub use api::block_on::block_on;
 pub use api::eventually::{Look, eventually};
 pub use api::mailbox::{Address, Mailbox, Recipient};
 pub use api::options::{

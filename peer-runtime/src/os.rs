@@ -20,4 +20,5 @@ mod portable;
 pub(crate) use portable::*;
 
 pub(crate) mod byte_vec;
+pub(crate) mod thread;
 pub(crate) mod tree;

@@ -9,7 +9,7 @@ pub use crate::harness::main;
 pub use crate::harness::{
     Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
     Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended, outcome, run,
-    run_test,
+    run_test, synchronous,
 };
 pub use crate::protocol::registry::{
     Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,

@@ -30,6 +30,14 @@ static MADE: AtomicBool = AtomicBool::new(false);
 
 static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
+/// Receives each failure that is formatted with `Debug`, as libtest does with the error that a test returns.
+static READER: OnceLock<fn(&Failure)> = OnceLock::new();
+
+/// Sets the reader of all later failures. Only the first call has an effect.
+pub(crate) fn read_when_printed(reader: fn(&Failure)) {
+    let _ = READER.set(reader);
+}
+
 pub(crate) fn has_been_made() -> bool {
     MADE.load(Ordering::Relaxed)
 }
@@ -95,6 +103,7 @@ impl fmt::Display for Failure {
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        READER.get().into_iter().for_each(|reader| reader(self));
         write!(f, "{self}\n  at {}", self.location)
     }
 }

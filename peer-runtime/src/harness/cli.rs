@@ -9,6 +9,7 @@ use rand::rngs::SysRng;
 
 use self::args::Arguments;
 use super::declare;
+use super::ending;
 use super::event::{Note, Summary, events};
 use super::plan::{self, Branch};
 use super::quit;
@@ -69,6 +70,9 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     panic::record_panics(PanicOutput::Capture(take));
     failure::observe(scope::settle_test);
     quit::watch();
+    ending::arm();
+    // No plain test runs here, so every other thread belongs to a test or a hook.
+    scope::mark_thread_of_test();
     let cancel = Cancel::default();
     if let Err(error) = signals::watch(&cancel) {
         sink.note("", Note::SignalsNotWatched(error.to_string()));
@@ -90,6 +94,9 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let summary = run::run(&plan, options, &cancel, &sink);
     drop(sink);
     let conclusion = conclude(&summary, reporting.finish());
+    if conclusion.has_failed() {
+        ending::peer_test_failed();
+    }
     guard.end(if conclusion.has_failed() { FAILED } else { 0 });
     Ok(conclusion)
 }

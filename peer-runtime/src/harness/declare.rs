@@ -10,6 +10,7 @@ mod moment;
 mod rank;
 mod runtime;
 mod status;
+mod synchronous;
 mod test;
 
 pub(crate) use body::BodyError;
@@ -25,6 +26,8 @@ pub use rank::Rank;
 pub use runtime::Flavor;
 pub(crate) use runtime::RuntimeSpec;
 pub use status::TestStatus;
+pub(crate) use synchronous::drive;
+pub use synchronous::synchronous;
 pub(crate) use test::Each;
 pub use test::{Body, Leaks, ShouldPanic, TESTS, Test};
 pub(crate) use test::{is_test_executable, tests};

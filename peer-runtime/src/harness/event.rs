@@ -35,8 +35,10 @@ pub(crate) struct Running {
 /// The result of one round of a test, or of a hook that did not pass.
 pub(crate) struct Finished {
     pub(crate) name: String,
-    /// `None` for a hook.
+    /// `None` for a hook, and for a plain test.
     pub(crate) test: Option<&'static Test>,
+    /// Whether it is a plain `#[test]`, which libtest runs itself.
+    pub(crate) is_plain: bool,
     pub(crate) verdict: Verdict,
     /// All attempts; empty if it did not run. Earlier ones have no peers, and only the end of their output.
     pub(crate) attempts: Vec<AttemptOutcome>,
@@ -56,7 +58,7 @@ impl Finished {
         verdict: Verdict,
         attempts: Vec<AttemptOutcome>,
     ) -> Self {
-        Self { name: name.to_owned(), test, verdict, attempts, round: 1, rounds: 1, done: 0 }
+        Self { name: name.to_owned(), test, is_plain: false, verdict, attempts, round: 1, rounds: 1, done: 0 }
     }
 
     pub(crate) fn kind(&self) -> UnitKind {

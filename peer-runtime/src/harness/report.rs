@@ -22,6 +22,7 @@ mod nextest;
 #[cfg(feature = "harness")]
 mod object;
 mod plain;
+mod plain_test;
 #[cfg(feature = "harness")]
 mod progress;
 mod render;
@@ -38,11 +39,14 @@ mod uncaptured;
 #[cfg(feature = "harness")]
 pub(crate) use exit_guard::ExitGuard;
 pub(crate) use exit_guard::arm as guard_exits;
+pub(crate) use exit_guard::fail_process;
 pub(crate) use libtest::Libtest;
-pub(crate) use plain::problems;
+pub(crate) use plain::{print as print_line, problems};
+pub(crate) use plain_test::PlainReport;
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{list, print, start};
 #[cfg(feature = "harness")]
 pub(crate) use running::print_running;
 #[cfg(feature = "harness")]
 pub(crate) use settings::{Format, ReportSettings};
+pub(crate) use uncaptured::{print_cleared, print_note};

@@ -3,7 +3,7 @@
 mod attempt;
 mod booting;
 mod cancel;
-mod caveats;
+pub(super) mod caveats;
 mod group_scope;
 mod nemesis;
 mod options;

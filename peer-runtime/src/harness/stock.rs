@@ -13,11 +13,9 @@ use super::report::{self, Libtest};
 use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::Settings;
-use crate::diag::failure;
-use crate::diag::panic::{self, PanicOutput};
+use super::{ending, plain_test};
 use crate::process::launch;
 use crate::resources::slots;
-use crate::scope;
 use crate::util::name;
 
 #[cfg(feature = "harness")]
@@ -39,9 +37,8 @@ pub fn run_test(module: &str, name: &str) {
     report::guard_exits();
     #[cfg(feature = "harness")]
     super::quit::watch();
-    failure::observe(scope::settle_test);
-    // The previous hook prints panics, and libtest captures its output.
-    panic::record_panics(PanicOutput::Capture(|_| false));
+    plain_test::watch();
+    let _not_plain = plain_test::NotPlain::new();
     let plan = Branch::suite(&[test]);
     let settings = match check(&plan) {
         Ok(settings) => settings,
@@ -174,6 +171,7 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
         (Ok(Some(Deciding { panic: Some(message), .. })), Some(_)) => resume_unwind(Box::new(message)),
         (Ok(_), Some(_)) => {}
         (Ok(Some(deciding)), None) if deciding.verdict.fails() => {
+            ending::peer_test_failed();
             resume_unwind(Box::new("the test failed, as reported above"))
         }
         (Ok(_), None) => {}

@@ -111,14 +111,12 @@ impl Life {
     }
 
     /// Waits until the peer is gone, if it has begun to end.
-    #[cfg(feature = "faults")]
     pub(crate) async fn finish_crash(&self) {
         if !self.confirm().await {
             self.wait_gone().await;
         }
     }
 
-    #[cfg(feature = "faults")]
     pub(crate) fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
         self.unexpected.get().cloned()
     }

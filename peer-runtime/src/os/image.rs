@@ -4,8 +4,14 @@
 mod elf;
 #[cfg(target_os = "macos")]
 mod macos;
+#[cfg(target_os = "linux")]
+mod symbols;
 
 #[cfg(target_os = "linux")]
 pub(super) use elf::{constructors, linker_id};
 #[cfg(target_os = "macos")]
+pub(crate) use macos::Functions;
+#[cfg(target_os = "macos")]
 pub(super) use macos::{constructors, linker_id};
+#[cfg(target_os = "linux")]
+pub(crate) use symbols::Functions;

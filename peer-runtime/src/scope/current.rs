@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
 
@@ -20,17 +19,31 @@ use crate::diag::error::{Error, ErrorKind};
 use crate::node;
 use crate::origin::Start;
 use crate::os;
+use crate::os::thread::Mark;
 
 thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
-/// Set in a test executable, which has no root scope: what a test starts there would live until the last test ends.
-static NO_ROOT: AtomicBool = AtomicBool::new(false);
+/// Set in an executable with `#[peer_test]`s. The threads of those have this mark; without one, every thread may be theirs.
+static MARK: OnceLock<Option<Mark>> = OnceLock::new();
 
-/// Marks this process as a test executable.
-pub(crate) fn has_no_root() {
-    NO_ROOT.store(true, Ordering::Relaxed);
+/// Returns the scope of the plain test that runs on the calling thread, if there is one.
+static PLAIN_TEST: OnceLock<fn() -> Option<Scope>> = OnceLock::new();
+
+/// Denies the root scope to the threads that a `#[peer_test]` starts: their peers would outlive the test. Runs before main.
+pub(crate) fn has_peer_tests() {
+    MARK.get_or_init(Mark::new);
+}
+
+/// Marks the calling thread as one of a `#[peer_test]` or a hook, and with it the threads that it starts.
+pub(crate) fn mark_thread_of_test() {
+    MARK.get().into_iter().flatten().for_each(|mark| mark.set());
+}
+
+/// Lets `find` give a scope to a thread that has entered none. Runs before main.
+pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
+    PLAIN_TEST.get_or_init(|| find);
 }
 
 /// The scope of a program or a node. It owns what no other scope owns.
@@ -39,18 +52,24 @@ pub(crate) fn root() -> &'static Scope {
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
 
-/// The scope of the calling thread; `None` on a thread of a test executable that belongs to no test.
+/// The scope of the calling thread.
+///
+/// On the thread of a test, that is the scope of the test, also for a plain `#[test]` or `#[tokio::test]`. A thread that a
+/// test has started never joins a test by itself: it must [`enter`](Scope::enter) that scope. Until then, the result is
+/// `None` below a `#[peer_test]`, and otherwise the scope of the whole executable.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
 /// assert!(format!("{scope:?}").contains("this program"));
 /// ```
 pub fn scope() -> Option<Scope> {
-    entered().or_else(|| (!NO_ROOT.load(Ordering::Relaxed)).then(|| root().clone()))
+    let has_root = || MARK.get().is_none_or(|mark| mark.is_some_and(|mark| !mark.is_set()));
+    entered().or_else(|| PLAIN_TEST.get()?()).or_else(|| has_root().then(|| root().clone()))
 }
 
+/// The scope that the calling thread has entered; `None` if the thread's locals are destroyed.
 pub(super) fn entered() -> Option<Scope> {
-    CURRENT.with_borrow(Clone::clone)
+    CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
 fn scope_or_root() -> Scope {
@@ -58,11 +77,10 @@ fn scope_or_root() -> Scope {
 }
 
 /// The hint for a thread that belongs to no scope.
-const ENTER: &str = "turn a plain `#[test]` into a `#[peer_test]`; in a thread that a test starts, call `enter()` on the \
-    test's `peer::scope()`";
+const ENTER: &str = "in a thread that a test starts, call `enter()` on the test's `peer::scope()`";
 
 fn no_scope(operation: impl Into<String>) -> Error {
-    let what = "this thread has no scope, because it does not belong to a `#[peer_test]`";
+    let what = "this thread has no scope, because it is not the thread of a test";
     Error::new(ErrorKind::NoScope, operation, what).hint(ENTER)
 }
 
@@ -107,10 +125,14 @@ impl Scope {
 }
 
 fn set(scope: Option<Scope>) -> Option<Scope> {
-    CURRENT.replace(scope)
+    CURRENT.try_with(|current| current.replace(scope)).ok().flatten()
 }
 
 /// Starts a peer that is not linked: it ends with its origin. Mirrors OTP's `start/1`.
+///
+/// Use it for a server that all tests of an executable share, in a static. The directory and the ports of the test that
+/// started it stay as long as it does. Its crash fails no test by itself, but heads the report of each test that fails
+/// afterwards.
 ///
 /// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is first polled.
 ///
@@ -295,6 +317,5 @@ impl<T: Serialize> Address<T> {
 
 /// The test that the calling thread belongs to; `None` if the thread's locals are destroyed.
 pub(super) fn test() -> Option<Scope> {
-    let current = CURRENT.try_with(|current| current.try_borrow().ok().and_then(|scope| scope.clone())).ok().flatten();
-    current.filter(Scope::is_test)
+    entered().filter(Scope::is_test)
 }

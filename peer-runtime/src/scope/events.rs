@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
-use super::route;
+use super::{program, route, survivors};
 use crate::api::barrier::{Arrival, BarrierGate, Who};
 use crate::api::observation;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
@@ -31,7 +31,9 @@ impl PeerEvents for Scope {
             // A program reports leaks on its console only.
             PeerEvent::Leaked(leak) if self.is_test() => self.0.leaks.lock().push(leak),
             PeerEvent::Leaked(_) => {}
-            PeerEvent::Exited(exit) if self.is_test() => self.0.incidents.exited(exit),
+            PeerEvent::Exited(exit) if self.is_test() || program::is_ended_by_harness() => {
+                self.0.incidents.exited(exit)
+            }
             PeerEvent::Exited(_) => {}
             PeerEvent::PanicReceived(location) => self.0.incidents.panic_received(name, location),
             PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
@@ -43,6 +45,8 @@ impl PeerEvents for Scope {
                     // The scope belongs to this program, so the program exits with the peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
                     self.0.resources.priv_dir.keep();
+                    // The harness would wait for this thread.
+                    program::let_harness_end(false);
                     #[expect(clippy::disallowed_methods, reason = "the program exits with its linked peer")]
                     std::process::exit(1);
                 };
@@ -102,6 +106,9 @@ impl Adopter for Scope {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check("starting a peer"))?;
         route::add_peer(&peer);
+        if !linked || !self.is_test() {
+            survivors::register(self);
+        }
         Ok(())
     }
 }

@@ -73,7 +73,7 @@ pub(super) struct Shared {
     barriers: Arc<Barriers>,
     pub(super) console: Arc<Console>,
     /// Why the scope ended; set when it ends.
-    ended: OnceLock<String>,
+    pub(super) ended: OnceLock<String>,
     /// `None` in the scope of a program.
     pub(super) listener: Option<Listener>,
     pub(super) leaks: Mutex<Vec<Leak>>,
@@ -264,7 +264,31 @@ impl Scope {
     }
 
     /// Removes the directory if the test `passed`. Returns its path if it is kept. Call it after the end of the peers.
+    /// While survivors need the directory, it stays in any case.
     pub(crate) fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
+        let own = &self.0.resources.priv_dir;
+        if !self.is_needed() {
+            return self.clear_now(passed);
+        }
+        if !passed {
+            own.keep();
+        }
+        Ok(own.made().filter(|_| own.is_kept()))
+    }
+
+    /// Whether a peer that survives the scope runs, or can be restarted.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.0.peers.survivors().iter().any(|peer| peer.is_held || !peer.current.life.is_down())
+    }
+
+    /// Whether some of its files may be on other hosts.
+    pub(crate) fn has_other_hosts(&self) -> bool {
+        !self.0.peers.stays().is_empty()
+    }
+
+    /// Like [`clear`](Self::clear), whatever survives.
+    pub(crate) fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
+        self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let stays = self.0.peers.stays();
         // Without such a peer, this would only choose a name.
@@ -359,23 +383,33 @@ impl Scope {
                 Vec::new()
             }
         };
-        self.0.incidents.end(since, ending.iter().map(|peer| Arc::clone(&peer.identity.name)).collect());
+        // Nor is the crash of a peer that survives it.
+        let innocent = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
+        self.0.incidents.end(since, innocent.map(|peer| Arc::clone(&peer.identity.name)).collect());
         // The first reason counts.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
         self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
         self.network().heal_at_end().await;
-        let longest =
-            linked.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
-        let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
-        linked.iter().for_each(|peer| peer.current().life.end_with_scope());
         for peer in others {
             peer.current().undo_pause().await;
         }
+        self.stop(linked, too_late).await;
+        if !self.is_needed() {
+            self.0.resources.ports.give_back();
+        }
+    }
+
+    /// Stops these peers as their policies say, and kills those that are not gone when `too_late` completes.
+    pub(super) async fn stop(&self, peers: Vec<Peer>, too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
+        let longest =
+            peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
+        let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
+        peers.iter().for_each(|peer| peer.current().life.end_with_scope());
         let in_order = async {
             // A start that takes longer fails, since the scope has ended.
             self.0.peers.started().await;
-            all_gone(&linked).await;
+            all_gone(&peers).await;
         };
         let gone = tokio::select! {
             biased;
@@ -383,20 +417,12 @@ impl Scope {
             () = too_late => None,
         };
         if gone.is_none() {
-            linked.iter().for_each(|peer| peer.current().life.abandon_with_scope());
-            all_gone(&linked).await;
+            peers.iter().for_each(|peer| peer.current().life.abandon_with_scope());
+            all_gone(&peers).await;
         }
         let down = self.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down());
         leave_hosts(down).await;
-        self.0.resources.ports.give_back();
         self.0.console.flush();
-    }
-
-    /// Drops the peers. Each peer owns its scope, so neither would be dropped otherwise.
-    pub(crate) fn forget_peers(&self) {
-        self.0.peers.clear();
-        // Only now, since a crash during the stop needs the capture, too.
-        self.network().end();
     }
 }
 

@@ -14,11 +14,37 @@ use crate::util::mutex::Mutex;
 const REMEMBERED: usize = 64;
 
 pub(super) struct Peers {
-    /// Every peer that was started, and whether it is linked.
-    entries: Mutex<Vec<(Peer, bool)>>,
+    entries: Mutex<Vec<Entry>>,
     /// How many starts and restarts are in progress.
     starting: watch::Sender<usize>,
     has_ended: watch::Sender<bool>,
+}
+
+/// A peer that was started.
+struct Entry {
+    peer: Peer,
+    is_linked: bool,
+    /// Whether the end of the scope leaves it running.
+    survives: bool,
+}
+
+impl Entry {
+    /// Whether code outside the scope has a handle to the peer.
+    fn is_held(&self) -> bool {
+        self.peer.weak().strong_count() > 1
+    }
+
+    fn process(&self) -> Process {
+        Process { current: self.peer.current(), is_linked: self.is_linked, is_held: self.is_held() }
+    }
+}
+
+/// The current process of a peer that survives its scope.
+pub(super) struct Process {
+    pub(super) current: Arc<Incarnation>,
+    pub(super) is_linked: bool,
+    /// Whether code outside the scope has a handle to the peer.
+    pub(super) is_held: bool,
 }
 
 impl Default for Peers {
@@ -46,7 +72,7 @@ impl Peers {
         let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
     }
 
-    /// Adds a peer, unless `check` finds that the scope has ended.
+    /// Adds a peer, unless `check` finds that the scope has ended. One that survives the scope can still restart then.
     pub(super) fn add(
         &self,
         peer: &Peer,
@@ -54,61 +80,91 @@ impl Peers {
         check: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
+        let known = entries.iter().find(|known| known.peer.is(peer));
         // Under the lock: either the end of the scope finds the peer, or this check finds that the scope has ended.
-        check()?;
-        if entries.iter().any(|(known, _)| known.is(peer)) {
+        if !known.is_some_and(|known| known.survives) {
+            check()?;
+        }
+        if known.is_some() {
             return Ok(());
         }
-        let down = |(peer, _): &(Peer, bool)| peer.current().life.is_down();
+        let down = |entry: &Entry| entry.peer.current().life.is_down();
         if entries.iter().filter(|entry| down(entry)).count() > REMEMBERED
             && let Some(oldest) = entries.iter().position(down)
         {
-            let (forgotten, _) = entries.remove(oldest);
+            let forgotten = entries.remove(oldest).peer;
             if let Some(stay) = forgotten.current().identity.stay() {
                 io_thread::spawn(stay.leave());
             }
         }
-        entries.push((peer.clone(), linked));
+        entries.push(Entry { peer: peer.clone(), is_linked: linked, survives: !linked });
         Ok(())
     }
 
-    /// Completes when the scope ends.
+    /// Completes when the scope ends. Never completes for a peer that has survived that end, and restarts.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
-        async move { io_thread::is_set(&mut has_ended).await }
+        let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
+        async move { if is_survivor { std::future::pending().await } else { io_thread::is_set(&mut has_ended).await } }
     }
 
-    /// Ends the scope with `close`, and returns the linked peers and the others.
+    /// Lets the linked peers survive to which a handle still exists, and returns them.
+    pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
+        let mut entries = self.entries.lock();
+        let held = entries.iter_mut().filter(|entry| !entry.survives && entry.is_held());
+        held.map(|entry| {
+            entry.survives = true;
+            entry.peer.current()
+        })
+        .collect()
+    }
+
+    /// The peers that survive the scope.
+    pub(super) fn survivors(&self) -> Vec<Process> {
+        self.entries.lock().iter().filter(|entry| entry.survives).map(Entry::process).collect()
+    }
+
+    pub(super) fn processes(&self) -> Vec<Process> {
+        self.entries.lock().iter().map(Entry::process).collect()
+    }
+
+    /// Ends the scope with `close`, and returns the peers that end with it and the others.
     pub(super) fn close(&self, close: impl FnOnce()) -> (Vec<Peer>, Vec<Peer>) {
         let entries = self.entries.lock();
         close();
         self.has_ended.send_replace(true);
-        let (linked, others): (Vec<_>, Vec<_>) = entries.iter().cloned().partition(|(_, linked)| *linked);
-        let peers = |entries: Vec<(Peer, bool)>| entries.into_iter().map(|(peer, _)| peer).collect();
-        (peers(linked), peers(others))
+        let peers = |survives| entries.iter().filter(move |it| it.survives == survives).map(|it| it.peer.clone());
+        (peers(false).collect(), peers(true).collect())
     }
 
-    pub(super) fn clear(&self) {
-        self.entries.lock().clear();
+    /// Drops the peers, except the survivors for which `keeps` returns true.
+    pub(super) fn clear(&self, keeps: impl Fn(&Process) -> bool) {
+        self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
     }
 
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
-        self.entries.lock().iter().map(|(peer, _)| Snapshot::of(&peer.current())).collect()
+        self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect()
     }
 
     pub(super) fn all(&self) -> Vec<Peer> {
-        self.entries.lock().iter().map(|(peer, _)| peer.clone()).collect()
+        self.entries.lock().iter().map(|entry| entry.peer.clone()).collect()
     }
 
     /// The stays of its peers on other hosts.
     pub(super) fn stays(&self) -> Vec<Stay> {
-        self.entries.lock().iter().filter_map(|(peer, _)| peer.current().identity.stay()).collect()
+        self.entries.lock().iter().filter_map(|entry| entry.peer.current().identity.stay()).collect()
     }
 
     /// The linked peers that are not down.
     pub(super) fn linked(&self) -> Vec<Arc<Incarnation>> {
         let is_up = |peer: &Arc<Incarnation>| !peer.life.is_down();
-        self.entries.lock().iter().filter(|(_, linked)| *linked).map(|(peer, _)| peer.current()).filter(is_up).collect()
+        self.entries
+            .lock()
+            .iter()
+            .filter(|entry| entry.is_linked)
+            .map(|entry| entry.peer.current())
+            .filter(is_up)
+            .collect()
     }
 
     /// The linked peers that had begun to end by themselves. Waits until their processes have exited.
@@ -124,6 +180,6 @@ impl Peers {
     /// The nodes that can be called and are not down.
     pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
         let is_up = |peer: &Arc<Incarnation>| peer.identity.kind.dialect().is_some() && !peer.life.is_down();
-        self.entries.lock().iter().map(|(peer, _)| peer.current()).filter(is_up).collect()
+        self.entries.lock().iter().map(|entry| entry.peer.current()).filter(is_up).collect()
     }
 }

@@ -4,8 +4,8 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::current;
 use super::handle::Scope;
+use super::{current, survivors};
 use crate::diag::panic::Record;
 use crate::origin;
 use crate::util::io_thread;
@@ -17,7 +17,7 @@ const SETTLED: Duration = Duration::from_millis(50);
 /// Reads what the peers have printed by now, and waits a moment for peers that are ending. Call it on the thread that
 /// fails, before that drops anything.
 pub(crate) fn settle(scope: &Scope) {
-    let peers = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
+    let peers = scope.and_outer().flat_map(|scope| scope.0.peers.linked()).chain(survivors::running());
     let (mut has_peers, mut exiting) = (false, Vec::new());
     for peer in peers {
         has_peers = true;

@@ -16,6 +16,12 @@ pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Resu
     Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
+/// Runs `run` on a new thread, and waits for its result. For a thread that is panicking or has lost its thread-locals. `None`
+/// if no thread can be started, or if it panics.
+pub(crate) fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    Builder::new().name(name.to_owned()).spawn(run).ok()?.join().ok()
+}
+
 /// Does what [`spawn`] does, for a thread that runs calls.
 pub(crate) fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);

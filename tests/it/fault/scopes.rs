@@ -36,14 +36,14 @@ async fn driven_b_looks_afterwards() -> peer::Result {
     assert_eq!(linked.state(), PeerState::Down(Reason::ScopeEnded));
     assert!(!is_stopped(unlinked.os_pid().unwrap()));
     assert_eq!(unlinked.call(ping, ()).await?, 1);
-    // The scope has ended, and starts no processes any more. A running peer keeps running.
-    for peer in [linked, unlinked] {
-        let (state, pid) = (peer.state(), peer.os_pid().unwrap());
-        let error = peer.restart().await.unwrap_err();
-        assert!(error.is_noscope(), "{error}");
-        says(error, &["the scope of fault::scopes::driven_a_fails_with_paused_peers has ended"]);
-        assert_eq!((peer.state(), peer.os_pid().unwrap()), (state, pid));
-    }
+    // The scope has ended, and restarts only the peers that have survived it.
+    let pids = (linked.os_pid(), unlinked.os_pid());
+    let error = linked.restart().await.unwrap_err();
+    assert!(error.is_noscope(), "{error}");
+    says(error, &["the scope of fault::scopes::driven_a_fails_with_paused_peers has ended"]);
+    assert_eq!((linked.state(), linked.os_pid()), (PeerState::Down(Reason::ScopeEnded), pids.0));
+    unlinked.restart().await?;
+    assert_ne!(unlinked.os_pid(), pids.1);
     assert_eq!(unlinked.call(ping, ()).await?, 1);
     println!("looked");
     Ok(())

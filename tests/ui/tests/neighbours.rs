@@ -59,6 +59,15 @@ async fn properties() {
     proptest!(|(value in 0..9_u32)| { prop_assert_eq!(double(value), value + value) });
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(3))]
+    #[peer_test]
+    fn synchronous_property(value in 0..9_u32) {
+        let node = peer::block_on(ct_peer!())?;
+        prop_assert_eq!(peer::block_on(node.call(double, (value,)))?, value + value);
+    }
+}
+
 #[serial]
 #[peer_test]
 async fn below_serial() -> peer::Result {

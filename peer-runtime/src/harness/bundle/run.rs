@@ -41,6 +41,17 @@ pub(super) fn parent() -> Option<PathBuf> {
     Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
 }
 
+/// Removes the directory of a run if it has only hidden files, and so no bundle.
+pub(super) fn remove_if_empty(run: &Path) {
+    let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
+    let is_hidden_file = |it: &fs::DirEntry| it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file();
+    if entries.iter().all(is_hidden_file) {
+        // Another test process may be writing a bundle. Then the directory stays.
+        entries.iter().for_each(|entry| drop(fs::remove_file(entry.path())));
+        let _ = fs::remove_dir(run);
+    }
+}
+
 /// Finds or makes the directory of this run. Making it removes old runs.
 pub(super) fn create() -> io::Result<PathBuf> {
     let parent = parent().ok_or(io::ErrorKind::NotFound)?;

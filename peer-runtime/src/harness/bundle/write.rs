@@ -44,6 +44,15 @@ impl Bundle<'_> {
         Ok(directory.join(page::FILE))
     }
 
+    /// Removes the bundle with this page, and the directories of its executable and its run if they have nothing else.
+    pub(crate) fn remove(page: &Path) {
+        let mut directories = page.ancestors().skip(1);
+        // What stays is removed with its run.
+        let _ = directories.next().map(fs::remove_dir_all);
+        let _ = directories.next().map(fs::remove_dir);
+        directories.next().into_iter().for_each(run::remove_if_empty);
+    }
+
     fn fill(&self, test: &Path) -> io::Result<()> {
         self.files.map_or(Ok(()), |files| files.move_to(test))?;
         for (file, text) in &self.reports {

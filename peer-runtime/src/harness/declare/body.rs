@@ -61,18 +61,22 @@ impl BodyError {
     pub(crate) fn of<E: Debug + 'static>(error: E) -> Self {
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
-            return Self::Failed {
-                text: failure.to_string(),
-                error: failure.error().downcast_ref().cloned(),
-                location: failure.location().to_string(),
-                at: failure.at(),
-            };
+            return Self::of_failure(failure);
         }
         // Settle first, so that a crash is dated before this failure. Format last: `anyhow` may take a second to
         // resolve its backtrace.
         failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
+    }
+
+    pub(crate) fn of_failure(failure: &Failure) -> Self {
+        Self::Failed {
+            text: failure.to_string(),
+            error: failure.error().downcast_ref().cloned(),
+            location: failure.location().to_string(),
+            at: failure.at(),
+        }
     }
 
     /// An error that happens now.

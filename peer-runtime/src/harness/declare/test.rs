@@ -86,6 +86,8 @@ pub struct Test {
     pub each: Option<Each>,
     /// Its time limit. By default that of its group.
     pub timetrap: Option<Duration>,
+    /// Whether its body is a synchronous function.
+    pub is_synchronous: bool,
     /// Its runtime.
     pub flavor: Flavor,
     /// The threads of a multi-threaded runtime.
@@ -132,6 +134,7 @@ impl Test {
         versions: &[],
         each: None,
         timetrap: None,
+        is_synchronous: false,
         flavor: Flavor::CurrentThread,
         worker_threads: None,
         leaks: Leaks::Report,
@@ -161,8 +164,12 @@ impl Test {
         format!("{}::{}", self.module, self.name)
     }
 
-    /// The runtime of its body.
-    pub(crate) fn runtime(&self) -> RuntimeSpec {
+    /// The runtime of its body. `has_inits` says whether hooks run there before the body.
+    pub(crate) fn runtime(&self, has_inits: bool) -> RuntimeSpec {
+        if self.is_synchronous && (has_inits || self.each.is_some()) {
+            // The tasks that those have spawned keep running while the body blocks its thread.
+            return RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: Some(1) };
+        }
         RuntimeSpec { flavor: self.flavor, worker_threads: self.worker_threads }
     }
 }

@@ -12,7 +12,7 @@ use crate::api::codec;
 use crate::api::mailbox::Address;
 use crate::diag::failure;
 use crate::diag::panic::{self, Skip};
-use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test};
+use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test, drive};
 use crate::harness::outcome::{Problem, RankError};
 use crate::node;
 use crate::os;
@@ -148,7 +148,7 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
 }
 
 fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
-    let runtime = match test.runtime().build(os::watch_this_thread) {
+    let runtime = match test.runtime(false).build(os::watch_this_thread) {
         Ok(runtime) => runtime,
         // Fails, here and below, if the origin has given up.
         Err(error) => return drop(done.send(Err(failed(format!("cannot start the tokio runtime: {error}"))))),
@@ -156,7 +156,7 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
     let inputs = Inputs { rank: Some(rank), ..Inputs::default() };
     let (look, say) = watch(test);
     let body = Box::pin(async move { body(&inputs).await });
-    let result = catch_unwind(AssertUnwindSafe(|| runtime.block_on(awaits::observed(body, &look, say))));
+    let result = catch_unwind(AssertUnwindSafe(|| drive(&runtime, awaits::observed(body, &look, say))));
     let result = match result {
         Ok(result) => result.map_err(returned),
         Err(payload) => Err(match payload.downcast::<Skip>() {

@@ -59,7 +59,8 @@ impl AttemptOutcome {
             && crate::harness::bundle::is_wanted()
             && !self.problem.as_ref().is_some_and(Problem::is_skip)
         {
-            let nodes: Vec<_> = scope.and_outer().flat_map(Scope::peers).map(|peer| peer.footprint()).collect();
+            let peers = scope.and_outer().flat_map(Scope::peers).chain(scope.shared_peers());
+            let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
             self.files = Some(crate::harness::bundle::Files::copy(scope.directory(), groups, &nodes));
         }
@@ -82,6 +83,14 @@ impl AttemptOutcome {
         let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), problem, failed_at);
         (self.first_cause, self.failed_at) = (cause, Some(failed_at));
         self.comments.extend(notes);
+    }
+
+    /// Adds what the peers of other tests have printed between the beginning of this attempt and its failure.
+    pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
+        let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
+        self.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
+        // Stable: lines of the same time stay in their order.
+        self.output.sort_by_key(|line| line.at);
     }
 
     /// Names the peers whose tracing may have contributed to a failure.

@@ -1,11 +1,15 @@
 //! Chooses the cause of a failure by the evidence: a crash, a deadlock, a recent panic, or a thread or task that hangs.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::node_panics::unwound;
 use super::peers::Peers;
 use super::problem::Problem;
+use crate::api::options::Crashes;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::Verdict;
 use crate::diag::reason::Reason;
 use crate::scope::{Line, PrintedPanic, Scope};
 use crate::stacks::{Hang, Suspect};
@@ -20,6 +24,9 @@ const LISTED: usize = 3;
 
 /// Errors that follow from an earlier panic in the same process.
 const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
+
+/// How clients say that their server has gone.
+const LOST_CONNECTION: [&str; 6] = ["connect", "broken pipe", "brokenpipe", "closed", "eof", "end of file"];
 
 /// The first thing that went wrong on a node before a test failed: a panic, an exit that the test did not ask for, or a
 /// node that hangs.
@@ -68,8 +75,19 @@ impl FirstCause {
         let is_blocked = hang.suspects.first().is_some_and(|suspect| suspect.is_strong && suspect.is_blocked);
         let has_waited = problem.is_timeout() || hang.ignores_client && is_blocked;
         let evidence = Evidence { peers, output, text, since: scope.since(), failed_at, panics, hang, has_waited };
-        let cause = evidence.exit(scope).or_else(|| evidence.of_running_nodes());
-        let notes = evidence.notes(cause.as_ref().map_or("", |cause| &cause.what));
+        let mut unlinked = scope.unlinked_exits();
+        unlinked.retain(|exit| exit.at <= failed_at);
+        let cause =
+            evidence.exit(scope).or_else(|| evidence.unlinked_exit(&unlinked)).or_else(|| evidence.of_running_nodes());
+        let said = cause.as_ref().map_or("", |cause| &cause.what);
+        let mut notes = evidence.notes(said);
+        notes.extend(
+            unlinked
+                .iter()
+                .map(ToString::to_string)
+                .filter(|exit| exit != said)
+                .map(|exit| format!("perhaps unrelated: {exit}")),
+        );
         (cause, notes)
     }
 
@@ -121,6 +139,20 @@ impl Evidence<'_> {
         };
         (exit.is_crash() || !has_stronger())
             .then(|| FirstCause { what: exit.to_string(), before: Some(self.failed_at - exit.at) })
+    }
+
+    /// The first exit of a peer that is not linked to the test, unless a test has expected it. The test may not use that peer. So
+    /// if it has nodes of its own, certain evidence on those comes first, and its failure must look like the loss of a server.
+    fn unlinked_exit(&self, exits: &[Arc<UnexpectedExit>]) -> Option<FirstCause> {
+        let unexpected = exits.iter().filter(|exit| exit.verdict(false, Crashes::Fail) != Verdict::Expected);
+        let exit = unexpected.min_by_key(|exit| (!exit.is_crash(), exit.at))?;
+        let has_own = self.peers.own.iter().chain(&self.peers.of_groups).any(|peer| peer.name() != exit.node);
+        if has_own && !self.has_waited && !self.text.contains(&exit.node) && !is_lost_connection(&self.text) {
+            return None;
+        }
+        let is_other = |cause: &FirstCause| cause.node() != Some(&exit.node);
+        let own = self.proof().or_else(|| self.panic_within(RECENT_PANIC)).filter(is_other);
+        own.or_else(|| Some(FirstCause { what: exit.to_string(), before: Some(self.failed_at - exit.at) }))
     }
 
     fn of_running_nodes(&self) -> Option<FirstCause> {
@@ -238,6 +270,11 @@ impl Evidence<'_> {
         }
         notes
     }
+}
+
+fn is_lost_connection(text: &str) -> bool {
+    let text = text.to_lowercase();
+    LOST_CONNECTION.iter().any(|words| text.contains(words))
 }
 
 fn is_consequence(text: &str) -> bool {

@@ -21,6 +21,8 @@ pub(crate) struct Peers {
     pub(crate) barriers: Vec<String>,
     /// The peers of the groups around the test.
     pub(crate) of_groups: Vec<Snapshot>,
+    /// The peers that other tests have started, and that it may depend on. Their stacks are not taken.
+    pub(crate) shared: Vec<Snapshot>,
     /// The lasting faults that were injected until then.
     pub(crate) bands: Vec<BandSpan>,
     /// The stacks of the running ones, if the test failed.
@@ -40,7 +42,8 @@ impl Peers {
     pub(crate) fn of(scope: &Scope) -> Self {
         let of_groups = scope.outer().iter().flat_map(Scope::peers).collect();
         let (since, barriers) = (Some(scope.since()), scope.barriers().waits_of_own_threads());
-        Self { since, own: scope.peers(), barriers, of_groups, bands: scope.bands(), ..Self::default() }
+        let (own, shared) = (scope.peers(), scope.shared_peers());
+        Self { since, own, barriers, of_groups, shared, bands: scope.bands(), ..Self::default() }
     }
 
     /// Like [`of`](Self::of). After a failure, also takes the stacks: the cause may be on another node.
@@ -84,6 +87,16 @@ impl Peers {
             places.map(|(function, place)| (peer.name().to_owned(), function, place))
         });
         Self { awaits: awaits.collect(), stacks, ..peers }
+    }
+
+    pub(crate) fn has_any(&self) -> bool {
+        self.all().chain(&self.shared).next().is_some()
+    }
+
+    /// All peers, in the order of a report.
+    #[cfg(feature = "harness")]
+    pub(crate) fn listed(&self) -> impl Iterator<Item = &Snapshot> {
+        self.all().chain(&self.shared)
     }
 
     fn all(&self) -> impl Iterator<Item = &Snapshot> {

@@ -82,19 +82,30 @@ pub(super) fn of_exit(why: &str) {
 
 /// Writes the bundle of a failure, and lists the attempt. Returns what could not be written.
 fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
-    let (finished, mut problems) = (result.finished, Vec::new());
+    let finished = result.finished;
     let fails = finished.verdict.fails();
     // Libtest and nextest do not show us their ignored tests, so no runner lists them.
     let is_ignored = finished.attempts.is_empty() && finished.test.is_some_and(|test| test.ignore.is_some());
     if !bundle::is_wanted() || is_ignored || finished.test.is_none() && !fails {
-        return problems;
+        return Vec::new();
     }
-    if let Some(last) = finished.attempts.last().filter(|_| fails) {
-        let output = result.details.output;
-        (result.details.output, result.details.repeats) = (newest(output), true);
-        problems.extend(write(result, last, is_retried).err());
-        (result.details.output, result.details.repeats) = (output, false);
-    }
+    let problem = if fails { write_last(result, is_retried) } else { None };
+    problem.into_iter().chain(list(result)).collect()
+}
+
+/// Writes the bundle of the last attempt, and adds its page to the result. Returns why it could not be written.
+pub(super) fn write_last(result: &mut Rendered<'_>, is_retried: bool) -> Option<String> {
+    let (last, output) = (result.finished.attempts.last()?, result.details.output);
+    (result.details.output, result.details.repeats) = (newest(output), true);
+    let problem = write(result, last, is_retried).err();
+    (result.details.output, result.details.repeats) = (output, false);
+    problem
+}
+
+/// Adds the result to the index of the run, and to the summary of the job. Returns what could not be written.
+pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
+    let (finished, mut problems) = (result.finished, Vec::new());
+    let fails = finished.verdict.fails();
     let own = finished.test.filter(|test| test.retries > 0).map(|test| (result.attempt, test.retries as usize + 1));
     let round = (finished.rounds > 1).then_some((finished.round as usize, finished.rounds as usize));
     let attempts = [("round", round), ("attempt", own), ("nextest attempt", nextest_attempt())];
@@ -135,7 +146,7 @@ fn newest(output: &[Line]) -> &[Line] {
 
 /// Writes the bundle, and adds its page to the result.
 fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> Result<(), String> {
-    let nodes: Vec<_> = last.peers.own.iter().chain(&last.peers.of_groups).map(Snapshot::footprint).collect();
+    let nodes: Vec<_> = last.peers.listed().map(Snapshot::footprint).collect();
     let seen = last.files.as_ref().map_or(&[][..], |files| &files.cores);
     let cores: Vec<Core> = nodes.iter().filter_map(|node| Core::of(node, seen)).collect();
     for Core { node, command, .. } in &cores {

@@ -95,6 +95,11 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
     end_process(if status & 0xff == 0 { FAILED } else { status });
 }
 
+/// Ends the process as a failed run, from a handler of `exit`.
+pub(crate) fn fail_process() -> ! {
+    end_process(FAILED)
+}
+
 /// Ends the process with this status instead of that of `exit`. Skips all remaining exit handlers.
 fn end_process(status: c_int) -> ! {
     host::leave_all();

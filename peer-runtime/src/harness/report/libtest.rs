@@ -56,10 +56,7 @@ impl Libtest {
             Event::Output { line, .. } if debugged().is_some() => plain::print(&line),
             Event::Output { line, .. } => self.print(Palette::colored_if(io::stderr().is_terminal()), &line),
             Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
-            Event::Noted { name, note } => {
-                plain::print(&format!("[peer] {}", notes::note(&name, &note)));
-                uncaptured::repeat_caveat(&name, &note);
-            }
+            Event::Noted { name, note } => uncaptured::print_note(&name, &note),
             Event::UnitWaiting { name, kind, wait } => {
                 plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
             }

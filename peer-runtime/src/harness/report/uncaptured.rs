@@ -33,6 +33,21 @@ pub(super) fn announce(Rendered { finished, earlier, .. }: &Rendered<'_>) {
     show_in_nextest(&line);
 }
 
+/// Prints a note about the test `name`, or about the run if `name` is empty.
+pub(crate) fn print_note(name: &str, note: &Note) {
+    plain::print(&format!("[peer] {}", notes::note(name, note)));
+    repeat_caveat(name, note);
+}
+
+/// Says where the directory of the test `name` is kept, or why it could not be removed.
+pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::path::PathBuf>>) {
+    match cleared {
+        Ok(None) => {}
+        Ok(Some(directory)) => print_note(name, &Note::DirectoryKept(directory)),
+        Err(error) => print_note(name, &Note::Problem(error.to_string())),
+    }
+}
+
 /// Repeats a note that qualifies a pass where the user of nextest sees it.
 pub(super) fn repeat_caveat(name: &str, note: &Note) {
     if matches!(note, Note::Caveat(_)) {

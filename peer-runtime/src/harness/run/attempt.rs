@@ -62,7 +62,8 @@ pub(super) fn run(
     on_start: impl FnOnce(&Scope),
 ) -> AttemptOutcome {
     let needs_network = test.network || around.needs_network;
-    let mut worker = Worker::new(&test.path(), test.runtime(), show, cancel, &around.outer, needs_network);
+    let runtime = test.runtime(around.levels.iter().any(|level| level.init.is_some()));
+    let mut worker = Worker::new(&test.path(), runtime, show, cancel, &around.outer, needs_network);
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
     on_start(&scope);
@@ -105,6 +106,7 @@ pub(super) fn run(
     outcome.drop_repeated_backtrace();
     if let Some(at) = failed_at {
         outcome.diagnose(&scope, at);
+        outcome.add_shared_output(&scope);
     }
     outcome.comments.splice(0..0, scope.comments());
     // An abandoned test may have been about to skip.
@@ -325,19 +327,12 @@ fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
     }
 }
 
-/// How many panics are noted for a test that passes.
-const PANICS: usize = 5;
-
 /// Adds notes for panics that no crash has followed, if the test passes and no caller received the panic.
 fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
-        let own = &outcome.peers.own;
-        let mut panics = scope.unknown_panics();
-        panics.retain(|panic| !own.iter().any(|peer| peer.crashed_after(&panic.node, panic.at)));
-        for panic in panics.iter().take(PANICS) {
-            outcome.comments.push(panic.to_string());
-            sink.note(&test.path(), Note::Caveat(panic.to_string()));
-        }
+        let lines = caveats::of_panics(scope, &outcome.peers);
+        caveats::print(sink, &test.path(), &lines);
+        outcome.comments.extend(lines);
     }
 }
 

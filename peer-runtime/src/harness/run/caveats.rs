@@ -3,13 +3,16 @@
 use crate::api::options::Crashes;
 use crate::api::verdict::Verdict;
 use crate::harness::event::{EventSink, Note};
+use crate::harness::outcome::Peers;
 use crate::scope::Scope;
 
 /// How many crashes of one kind get a line.
 const CRASHES: usize = 10;
+/// How many panics get a line.
+const PANICS: usize = 5;
 
 /// Takes the lines about the crashes in `scope`. Peers without a policy of their own have `default`.
-pub(super) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
+pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
     let excused = "; only a failed call or wait showed this to the test";
     let mut lines = Vec::new();
     for (verdict, why) in [(Verdict::Reported, ""), (Verdict::Excused, excused)] {
@@ -20,6 +23,13 @@ pub(super) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
         }
     }
     lines
+}
+
+/// The lines about the panics that no crash has followed, and that no caller received.
+pub(crate) fn of_panics(scope: &Scope, peers: &Peers) -> Vec<String> {
+    let mut panics = scope.unknown_panics();
+    panics.retain(|panic| !peers.own.iter().any(|peer| peer.crashed_after(&panic.node, panic.at)));
+    panics.iter().take(PANICS).map(ToString::to_string).collect()
 }
 
 /// Prints the lines of the test or group `name`, under every harness.

@@ -9,7 +9,7 @@ use super::caveats;
 use super::worker::{Job, Purpose, Worker};
 use crate::api::options::Crashes;
 use crate::api::verdict::Verdict;
-use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec};
+use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::{AttemptOutcome, Blocked, Peers, Problem};
 use crate::scope::{Scope, Show};
@@ -105,6 +105,7 @@ impl GroupScope {
         outcome.keep_files(&scope);
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
+        outcome.add_shared_output(&scope);
         outcome
     }
 
@@ -155,10 +156,15 @@ pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
     Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Problem::Returned) }))
 }
 
-/// A job that drops fixtures. That may need a runtime, and may panic.
+/// A job that drops fixtures, which may panic. One fixture may need the runtime, and another one may block on a runtime of its
+/// own. So the thread has the runtime's handle, but does not run it.
 pub(super) fn drop_job(fixtures: Fixtures) -> Job {
     Box::new(move || {
-        drop(fixtures);
-        Box::pin(async { Ok(None) })
+        let runtime = tokio::runtime::Handle::current();
+        Box::pin(synchronous(move || {
+            let _entered = runtime.enter();
+            drop(fixtures);
+            Ok(None)
+        }))
     })
 }

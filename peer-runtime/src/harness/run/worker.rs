@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use super::cancel::{Cancel, Subscription};
 use crate::api::observation::Poller;
 use crate::diag::panic::{self, Skip};
-use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value};
+use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value, drive};
 use crate::harness::outcome::{PanicProblem, Peers, Problem};
 use crate::scope::{self, Scope, Show};
 use crate::stacks::OwnThread;
@@ -368,6 +368,7 @@ impl Worker {
 /// Runs on the worker's thread: builds the runtime, and runs one task after the other.
 fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, events: &mpsc::Sender<WorkerEvent>) {
     scope.enter_for_good();
+    scope::mark_thread_of_test();
     let _release = Release(events);
     // Dropped before `_release` reports the end of the thread: from then on, sending a task fails.
     let queue = tasks;
@@ -379,7 +380,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
             while let Ok(Task { number, job, stop, look, is_last, poller, should_panic }) = queue.recv() {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
-                    runtime.block_on(async {
+                    drive(&runtime, async {
                         let say = |place| drop(events.send(WorkerEvent::Place(place))); // The worker may have gone.
                         tokio::select! {
                             result = poller.runs(awaits::observed(job(), &look, say)) => result,

@@ -43,3 +43,29 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     }
     Some(commands.get(2..6)?.iter().flat_map(|word| word.to_ne_bytes()).collect())
 }
+
+/// Some functions of this executable.
+#[derive(Debug)]
+pub(crate) struct Functions(&'static str);
+
+impl Functions {
+    /// The functions whose mangled names contain `part`.
+    pub(crate) fn named(part: &'static str) -> Option<Self> {
+        Some(Self(part))
+    }
+
+    /// Whether the executable is known to have such a function. dyld can only name an address.
+    pub(crate) fn exist(&self) -> bool {
+        false
+    }
+
+    pub(crate) fn contain(&self, address: usize) -> bool {
+        // SAFETY: `dladdr` only compares the address. The name that it returns is null, or a string of a loaded image.
+        unsafe {
+            let mut info: libc::Dl_info = std::mem::zeroed();
+            libc::dladdr(std::ptr::without_provenance(address), &raw mut info) != 0
+                && !info.dli_sname.is_null()
+                && CStr::from_ptr(info.dli_sname).to_string_lossy().contains(self.0)
+        }
+    }
+}

@@ -10,10 +10,12 @@ async fn above_serial(_nodes: Nodes) {}
 #[peer_test(nodes = 1)]
 async fn below_serial(_nodes: Nodes) {}
 
-proptest::proptest! {
-    #[peer_test]
-    fn property(_value in 0..9) {}
-}
+#[serial_test::serial]
+#[peer_test(nodes = 1)]
+fn synchronous_below_serial(_nodes: Nodes) {}
+
+#[peer_test(flavor = "multi_thread")]
+fn synchronous_with_a_runtime() {}
 
 #[peer_test(crate = mylib)]
 async fn no_text() {}

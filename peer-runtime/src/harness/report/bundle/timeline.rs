@@ -40,7 +40,7 @@ impl<'a> Timeline<'a> {
         let failed_at = nodes.iter().map(|node| node.at).chain(last.failed_at).min();
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();
-        for (peer, (node, _)) in last.peers.own.iter().chain(&last.peers.of_groups).zip(result.details.nodes.all()) {
+        for (peer, (node, _)) in last.peers.listed().zip(result.details.nodes.all()) {
             let activities = peer.activities(since);
             let last_end = activities.iter().rposition(|activity| activity.to_string().starts_with("down"));
             for (number, activity) in activities.into_iter().enumerate() {

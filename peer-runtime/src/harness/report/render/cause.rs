@@ -47,6 +47,19 @@ impl Cause {
         Self { subject: format!("{unexpected}peer test `{name}` {}", cause.subject), ..cause }
     }
 
+    /// The cause of the failure of a plain test. The standard library prints the backtrace of its panic.
+    pub(crate) fn of_plain_test(name: &str, problem: &Problem) -> Self {
+        let at = problem.location().map(|location| format!(" at {location}")).unwrap_or_default();
+        match problem {
+            Problem::Panicked(_) => Self::new(format!("test `{name}` panicked{at}"), &problem.to_string()),
+            // Whether libtest has passed the test is unknown.
+            Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
+                Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
+            }
+            _ => Self::new(format!("test `{name}` failed{at}"), &problem.to_string()),
+        }
+    }
+
     /// The cause of the failure of a hook.
     pub(crate) fn of_hook(name: &str, problem: &Problem) -> Self {
         match problem {

@@ -21,19 +21,22 @@ pub(crate) struct Described {
     pub(crate) barriers: Vec<String>,
     /// The peers of its groups.
     pub(crate) of_groups: Vec<Description>,
+    /// The peers that other tests have started.
+    pub(crate) shared: Vec<Description>,
 }
 
 impl Described {
     pub(crate) fn of(peers: &Peers) -> Self {
         let running = peers.running();
         let all = |peers: &[Snapshot]| peers.iter().map(|peer| described(peer, &running)).collect();
-        let [own, of_groups] = [all(&peers.own), all(&peers.of_groups)];
-        Self { own, barriers: peers.barriers.clone(), of_groups }
+        let [own, of_groups, shared] = [all(&peers.own), all(&peers.of_groups), all(&peers.shared)];
+        Self { own, barriers: peers.barriers.clone(), of_groups, shared }
     }
 
-    /// All peers, each with whether it belongs to a group.
+    /// All peers, each with whether other tests share it.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&Description, bool)> {
-        self.own.iter().map(|node| (node, false)).chain(self.of_groups.iter().map(|node| (node, true)))
+        let shared = self.of_groups.iter().chain(&self.shared);
+        self.own.iter().map(|node| (node, false)).chain(shared.map(|node| (node, true)))
     }
 }
 
@@ -111,6 +114,7 @@ impl<'a> Details<'a> {
         self.band_list(&mut text);
         self.node_list(&self.nodes.own, "", palette, &mut text);
         self.node_list(&self.nodes.of_groups, " of its groups", palette, &mut text);
+        self.node_list(&self.nodes.shared, " of the whole executable", palette, &mut text);
         text
     }
 

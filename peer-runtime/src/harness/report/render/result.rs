@@ -115,6 +115,7 @@ impl<'a> Rendered<'a> {
 fn cause(finished: &Finished, attempt: &AttemptOutcome) -> Cause {
     let cause = match (finished.test, &attempt.problem) {
         (Some(test), problem) => Cause::of_test(test, problem.as_ref()),
+        (None, Some(problem)) if finished.is_plain => Cause::of_plain_test(&finished.name, problem),
         (None, Some(problem)) => Cause::of_hook(&finished.name, problem),
         (None, None) => Cause::default(),
     };

@@ -1,0 +1,35 @@
+//! Waits for a future from synchronous code.
+
+use std::future::IntoFuture;
+
+use crate::util::threads;
+
+/// Blocks the calling thread until `future` completes, and returns its output. It is the synchronous form of `.await`
+/// for every future of this crate.
+///
+/// It needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in the
+/// initializer of a static, and inside a tokio runtime. There, the other tasks of that thread wait, too.
+///
+/// It is not meant for the futures of other crates. Those that need tokio's timers or sockets panic without a runtime,
+/// and can hang if this call blocks the only thread of their runtime.
+///
+/// ```
+/// use peer::prelude::*;
+///
+/// struct Server(Peer);
+///
+/// impl Drop for Server {
+///     fn drop(&mut self) {
+///         let _ = peer::block_on(self.0.kill());
+///     }
+/// }
+///
+/// # fn main() -> peer::Result {
+/// let server = Server(peer::block_on(ct_peer!({ program: "sleep", args: ["60"] }))?);
+/// assert_eq!(server.0.state(), PeerState::Running);
+/// # Ok(()) }
+/// ```
+pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
+    // A task that has used up its budget is woken only by its scheduler, which this call blocks.
+    threads::block_on(tokio::task::unconstrained(future.into_future()))
+}

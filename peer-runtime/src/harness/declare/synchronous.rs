@@ -1,0 +1,80 @@
+//! Runs synchronous tests and hooks outside the runtime of their thread, so that they can use a runtime of their own.
+//!
+//! A synchronous body is a future like any other. When it is reached, it makes [`drive`] leave the runtime, and poll it
+//! there.
+
+use std::cell::Cell;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use tokio::runtime::Runtime;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    Inside,
+    /// A body waits until the thread has left the runtime.
+    Leaving,
+    Outside,
+}
+
+thread_local! {
+    static PLACE: Cell<Place> = const { Cell::new(Place::Inside) };
+}
+
+/// Calls `body` outside the runtime. Only [`drive`] can run this future. Generated code calls it.
+pub async fn synchronous<T>(body: impl FnOnce() -> T) -> T {
+    move_to(Place::Outside).await;
+    let result = body();
+    move_to(Place::Inside).await;
+    result
+}
+
+async fn move_to(place: Place) {
+    poll_fn(|_| match (PLACE.get(), place) {
+        (now, wanted) if now == wanted => Poll::Ready(()),
+        (_, Place::Outside) => {
+            PLACE.set(Place::Leaving);
+            Poll::Pending
+        }
+        // After one poll outside, `drive` returns to the runtime.
+        _ => Poll::Pending,
+    })
+    .await;
+}
+
+/// Runs `future` in `runtime`, and its [`synchronous`] parts outside.
+pub(crate) fn drive<T>(runtime: &Runtime, future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    loop {
+        PLACE.set(Place::Inside);
+        let inside = runtime.block_on(poll_fn(|cx| match future.as_mut().poll(cx) {
+            Poll::Pending if PLACE.get() == Place::Inside => Poll::Pending,
+            polled => Poll::Ready(polled),
+        }));
+        if let Poll::Ready(result) = inside {
+            return result;
+        }
+        PLACE.set(Place::Outside);
+        if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return result;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_synchronous_parts_have_no_runtime() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let has_runtime = || tokio::runtime::Handle::try_current().is_ok();
+        let seen = drive(&runtime, async {
+            let before = has_runtime();
+            let (first, second) = (synchronous(has_runtime).await, synchronous(has_runtime).await);
+            [before, first, second, has_runtime()]
+        });
+        assert_eq!(seen, [true, false, false, true]);
+    }
+}

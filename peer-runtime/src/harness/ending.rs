@@ -1,0 +1,79 @@
+//! The exit of a test executable: ends the peers that have outlived their tests, and concludes the plain tests.
+
+use std::ffi::{c_int, c_void};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use super::event::Note;
+use super::plain_test::conclusion::Run;
+use super::plain_test::ended;
+use super::report;
+use crate::api::options::Crashes;
+use crate::api::verdict::Verdict;
+use crate::diag::panic;
+use crate::os;
+use crate::scope::{self, Scope};
+use crate::util::{io_thread, threads};
+
+/// The id of the process whose exit is watched, or 0. In a forked child the id differs.
+static WATCHED: AtomicU32 = AtomicU32::new(0);
+
+/// Whether a peer has crashed in a way that no test can be failed for.
+static HAS_CRASH: AtomicBool = AtomicBool::new(false);
+
+static HAS_FAILED_PEER_TEST: AtomicBool = AtomicBool::new(false);
+
+/// Watches the exit of this process. Further calls do nothing.
+pub(super) fn arm() {
+    if WATCHED.swap(std::process::id(), Ordering::SeqCst) == 0 {
+        scope::let_harness_end(true);
+        os::at_exit_with(on_exit);
+    }
+}
+
+/// Makes this process exit with a failure, for a crash that the caller prints.
+pub(super) fn fail_run() {
+    HAS_CRASH.store(true, Ordering::SeqCst);
+}
+
+/// Records that a `#[peer_test]` has failed, which explains a failure of the run.
+pub(super) fn peer_test_failed() {
+    HAS_FAILED_PEER_TEST.store(true, Ordering::SeqCst);
+}
+
+extern "C" fn on_exit(status: c_int, _: *mut c_void) {
+    if WATCHED.load(Ordering::SeqCst) != std::process::id() || !scope::is_ended_by_harness() {
+        return;
+    }
+    // This thread has lost its thread-locals. Without another one, the keeper still ends all peers.
+    threads::run_apart("peer-exit", move || conclude(status));
+    if HAS_CRASH.load(Ordering::SeqCst) && status == 0 {
+        report::fail_process();
+    }
+}
+
+fn conclude(status: c_int) {
+    let seems_failed = HAS_FAILED_PEER_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
+    // The portable back end does not learn the status.
+    let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
+    let remaining = scope::remaining_scopes();
+    remaining.iter().for_each(end_survivors);
+    if ended::conclude(Run { has_failed, is_explained: seems_failed || panic::have_happened() }) {
+        fail_run();
+    }
+    let has_passed = !has_failed && !HAS_CRASH.load(Ordering::SeqCst);
+    for scope in remaining.iter().chain([scope::root()]) {
+        report::print_cleared("", scope.clear_now(has_passed));
+    }
+}
+
+/// Stops the peers that have outlived their test, and reports their crashes.
+fn end_survivors(scope: &Scope) {
+    io_thread::handle().block_on(scope.stop_survivors());
+    for exit in scope.unknown_unlinked_crashes() {
+        report::print_note("", &Note::Caveat(format!("{exit}; it is not linked to a test")));
+    }
+    for exit in scope.incidents().take(Verdict::Fails, Crashes::Fail) {
+        report::print_note("", &Note::Problem(format!("{exit}; no test expected this, so the run fails")));
+        fail_run();
+    }
+}

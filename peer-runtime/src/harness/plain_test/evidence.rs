@@ -1,0 +1,37 @@
+//! Collects the outcome of a plain test, in the two steps of an attempt: at the failure, and when it is reported.
+
+use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
+use crate::scope::Scope;
+
+/// The peers and the directory of the test now. After a `problem`, this takes their stacks.
+pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
+    let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
+    let peers = Peers::after(scope, problem.as_ref());
+    AttemptOutcome { problem, took, failed_at, peers, directory: scope.directory(), ..AttemptOutcome::default() }
+}
+
+/// Whether a report would add anything to what libtest prints.
+pub(super) fn is_worth_a_report(outcome: &AttemptOutcome) -> bool {
+    outcome.peers.has_any() || outcome.directory.is_some()
+}
+
+/// Adds the files, the output and the first cause.
+pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOutcome {
+    outcome.keep_files(scope);
+    outcome.note_tracing();
+    outcome.output = scope.output(&[], false);
+    outcome.drop_repeated_backtrace();
+    if let Some(at) = outcome.failed_at {
+        outcome.diagnose(scope, at);
+    }
+    outcome.add_shared_output(scope);
+    outcome.comments.splice(0..0, scope.comments());
+    outcome
+}
+
+/// Gives an outcome another problem, which became known after the test.
+pub(super) fn with_problem(scope: &Scope, outcome: AttemptOutcome, problem: Problem) -> AttemptOutcome {
+    let AttemptOutcome { took, peers, directory, .. } = outcome;
+    let (problem, failed_at) = (Some(problem), Some(scope.since() + took));
+    diagnosed(scope, AttemptOutcome { problem, took, failed_at, peers, directory, ..AttemptOutcome::default() })
+}

@@ -1,0 +1,134 @@
+//! One plain test, from its first use of this crate until its thread ends.
+
+use std::sync::Arc;
+
+use super::ended::{self, Ended};
+use super::{evidence, thread};
+use crate::api::options::Crashes;
+use crate::api::verdict::Verdict;
+use crate::harness::ending;
+use crate::harness::event::Note;
+use crate::harness::outcome::{Peers, Problem};
+use crate::harness::report::{self, Libtest, PlainReport};
+use crate::harness::run::caveats;
+use crate::scope::{Scope, Show};
+use crate::stacks::Watch;
+use crate::util::mutex::Mutex;
+use crate::util::{io_thread, threads};
+
+/// How many panics of one test are reported at once. A test that catches its panics may have any number of them.
+const REPORTS: usize = 3;
+
+pub(super) struct PlainTest {
+    scope: Scope,
+    link: Arc<Mutex<Link>>,
+    /// The reports of its panics, oldest first.
+    reports: Vec<PlainReport>,
+    /// Its newest failure, unless that is reported.
+    unreported: Option<Problem>,
+    _watch: Watch,
+}
+
+/// What a peer with `PeerDown::Crash` takes down.
+#[derive(Default)]
+struct Link {
+    /// `None` after the test.
+    scope: Option<Scope>,
+    /// The first such peer that went down.
+    crash: Option<String>,
+}
+
+impl PlainTest {
+    /// Begins the test `name`. The calling thread belongs to it from now on.
+    pub(super) fn begin(name: String) -> Self {
+        let show = Libtest::default().is_live().then(|| Arc::new(|line: String| report::print_line(&line)) as Show);
+        let link = Arc::<Mutex<Link>>::default();
+        let listener = {
+            let (link, name) = (Arc::clone(&link), name.clone());
+            move |report| take_down(&link, &name, report)
+        };
+        let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
+        link.lock().scope = Some(scope.clone());
+        scope.enter_for_good();
+        Self { _watch: Peers::watch(&scope), scope, link, reports: Vec::new(), unreported: None }
+    }
+
+    pub(super) fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// Reports a panic of the test's thread before that unwinds, while the peers still run.
+    pub(super) fn panicked(&mut self, problem: Problem) {
+        if self.reports.len() == REPORTS {
+            return self.may_have_failed(problem);
+        }
+        let scope = self.scope.clone();
+        let report = threads::run_apart("peer-report", move || {
+            let outcome = Some(evidence::now(&scope, Some(problem))).filter(evidence::is_worth_a_report)?;
+            Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
+        });
+        self.unreported = None;
+        if let Some(report) = report.flatten() {
+            report.print_captured();
+            self.reports.push(report);
+        }
+    }
+
+    pub(super) fn may_have_failed(&mut self, problem: Problem) {
+        self.unreported = Some(problem);
+    }
+}
+
+/// Nothing can stop the thread of a plain test. But once its scope has ended, whatever it waits for fails.
+fn take_down(link: &Mutex<Link>, test: &str, report: String) {
+    report::print_note(test, &Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
+    ending::fail_run();
+    let mut link = link.lock();
+    link.crash.get_or_insert(report);
+    if let Some(scope) = link.scope.clone() {
+        io_thread::spawn(async move { scope.end("a linked peer went down").await });
+    }
+}
+
+impl Drop for PlainTest {
+    fn drop(&mut self) {
+        let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
+        let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
+        // The other locals of this thread may be gone, and tokio needs them.
+        threads::run_apart("peer-test-end", move || ended::add(end(scope, &link, reports, problem)));
+    }
+}
+
+/// Ends the scope of a test, and collects what its report may need.
+fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Option<Problem>) -> Ended {
+    let note = |note| report::print_note(scope.name(), &note);
+    let mut outcome = evidence::now(&scope, problem);
+    if !evidence::is_worth_a_report(&outcome) {
+        outcome.problem = None;
+    } else if outcome.problem.is_some() {
+        outcome.keep_files(&scope);
+    }
+    for name in scope.spare_held() {
+        note(Note::Problem(format!(
+            "`{name}` runs until this executable exits, since a handle to it outlives the test; start a server that \
+            tests share with `peer::start`"
+        )));
+    }
+    for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {
+        scope.caveats().raise(doubt);
+    }
+    io_thread::handle().block_on(scope.end("the test ended"));
+    let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed);
+    let exits = scope.incidents().judged(Verdict::Fails, Crashes::Fail);
+    let crash = crash.or_else(|| (!exits.is_empty()).then(|| Problem::UnnoticedCrash(exits)));
+    if outcome.problem.is_some() {
+        outcome = evidence::diagnosed(&scope, outcome);
+    }
+    scope.incidents().take(Verdict::Fails, Crashes::Fail);
+    if outcome.problem.is_none() && reports.is_empty() {
+        let lines = caveats::of_crashes(&scope, Crashes::Fail).into_iter().chain(scope.caveats().take_lines());
+        lines.chain(caveats::of_panics(&scope, &outcome.peers)).map(Note::Caveat).for_each(note);
+        scope.leaks().into_iter().map(Note::Leaked).for_each(note);
+    }
+    Ended { is_alone: thread::is_alone(scope.name()), scope, reports, outcome, crash }
+}

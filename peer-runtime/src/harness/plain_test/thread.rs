@@ -1,0 +1,104 @@
+//! Recognises the thread on which libtest runs a test.
+//!
+//! Libtest names that thread after the test, but any thread can have such a name. So its callers decide.
+
+use std::sync::LazyLock;
+
+use crate::harness::declare::is_test_executable;
+use crate::os::thread::{self, Functions};
+
+/// The function through which libtest calls every test, as the two mangling schemes spell it. It is never inlined, since
+/// backtraces end there.
+const CALLERS: [&str; 2] = ["4test28___rust_begin_short_backtrace", "4test28__rust_begin_short_backtrace"];
+
+/// `None` in an executable without symbols.
+static LIBTEST: LazyLock<Option<Functions>> = LazyLock::new(|| {
+    let newer = Functions::named(CALLERS[0])?;
+    if newer.exist() || cfg!(target_os = "macos") { Some(newer) } else { Functions::named(CALLERS[1]) }
+});
+
+/// What a thread is.
+pub(super) enum Role {
+    /// Libtest runs the test of this name on it.
+    Test(String),
+    /// Another thread of a process in which libtest runs.
+    Helper,
+    Unknown,
+}
+
+pub(super) fn role() -> Role {
+    let current = std::thread::current();
+    let name = current.name();
+    if name == Some("main") {
+        return Role::Unknown;
+    }
+    let name = name.filter(|name| is_path(name));
+    let is_test = name.is_some_and(|name| {
+        is_selected(name)
+            || match &*LIBTEST {
+                Some(libtest) => thread::callers().into_iter().any(|address| libtest.contain(address)),
+                None => is_test_executable(),
+            }
+    });
+    match name {
+        Some(name) if is_test => Role::Test(name.to_owned()),
+        _ if LIBTEST.as_ref().is_some_and(Functions::exist) => Role::Helper,
+        _ => Role::Unknown,
+    }
+}
+
+/// Whether the command line selects this test by its exact name, as nextest does. That saves the search for symbols.
+fn is_selected(name: &str) -> bool {
+    selected().iter().any(|selected| selected == name)
+}
+
+/// Whether the command line selects this test and no other. Then the exit status of the process is its verdict.
+pub(super) fn is_alone(name: &str) -> bool {
+    selected() == [name]
+}
+
+fn selected() -> Vec<String> {
+    exact_names(std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()))
+}
+
+/// The filters among libtest's arguments, if those have `--exact`.
+fn exact_names(mut arguments: impl Iterator<Item = String>) -> Vec<String> {
+    const WITH_VALUE: [&str; 7] =
+        ["--logfile", "--test-threads", "--skip", "--color", "--format", "--shuffle-seed", "-Z"];
+    let (mut names, mut is_exact) = (Vec::new(), false);
+    while let Some(argument) = arguments.next() {
+        if WITH_VALUE.contains(&&*argument) {
+            arguments.next();
+        } else if argument.starts_with('-') {
+            is_exact |= argument == "--exact";
+        } else {
+            names.push(argument);
+        }
+    }
+    if is_exact { names } else { Vec::new() }
+}
+
+/// Whether `name` can be the path of a function.
+fn is_path(name: &str) -> bool {
+    name.chars().all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_exact_filters_are_names() {
+        let names = |line: &str| exact_names(line.split(' ').map(str::to_owned));
+        assert_eq!(names("--exact a::b --nocapture"), ["a::b"]);
+        assert_eq!(names("a --test-threads 1 --skip c --format=terse b --exact"), ["a", "b"]);
+        assert!(names("a::b --nocapture").is_empty());
+    }
+
+    #[test]
+    fn a_thread_with_the_name_of_a_test_is_no_test() {
+        assert!(matches!(role(), Role::Test(name) if name.ends_with("::a_thread_with_the_name_of_a_test_is_no_test")));
+        let named = std::thread::Builder::new().name("store::another_test".to_owned());
+        assert!(!named.spawn(|| matches!(role(), Role::Test(_))).unwrap().join().unwrap());
+    }
+}

@@ -1,0 +1,139 @@
+//! The peers that outlive the test that started them, such as a server in a static.
+//!
+//! Such a peer stays in its scope, which keeps its console, its directory and its ports for it. Any test may use it, so the
+//! reports of all tests read these scopes.
+
+use std::sync::Arc;
+
+use super::console::Line;
+use super::handle::Scope;
+use super::peers::Process;
+use super::program::is_ended_by_harness;
+use crate::api::options::Crashes;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::Verdict;
+use crate::origin::{Incarnation, Snapshot};
+use crate::util::mutex::Mutex;
+
+/// The scopes that have survivors, oldest first.
+static SCOPES: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
+
+pub(super) fn register(scope: &Scope) {
+    let mut scopes = SCOPES.lock();
+    if (scope.is_test() || is_ended_by_harness()) && !scopes.iter().any(|known| known.id() == scope.id()) {
+        scopes.push(scope.clone());
+    }
+}
+
+fn scopes_of_survivors() -> Vec<Scope> {
+    SCOPES.lock().clone()
+}
+
+/// The scopes that only the end of this process ends: those of finished tests with survivors, and the root scope if it has
+/// peers.
+pub(crate) fn remaining_scopes() -> Vec<Scope> {
+    scopes_of_survivors().into_iter().filter(|scope| !scope.is_test() || scope.0.ended.get().is_some()).collect()
+}
+
+pub(crate) fn has_survivors() -> bool {
+    !SCOPES.lock().is_empty()
+}
+
+/// The survivors of all scopes that are not down.
+pub(super) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
+    let all = scopes_of_survivors().into_iter().flat_map(|scope| scope.survivors());
+    all.map(|peer| peer.current).filter(|peer| !peer.life.is_down())
+}
+
+impl Process {
+    /// How it ended without a request, unless it is a tool that has succeeded.
+    fn exit(&self) -> Option<Arc<UnexpectedExit>> {
+        self.current.life.unexpected_exit().filter(|exit| exit.is_crash() || !exit.is_tool)
+    }
+
+    /// Its crash, if no test has learned of it.
+    fn unknown_crash(&self) -> Option<Arc<UnexpectedExit>> {
+        self.exit().filter(|exit| exit.verdict(false, Crashes::Fail) == Verdict::Fails)
+    }
+
+    /// Whether a later test may depend on it, or its crash is still to be reported.
+    fn matters(&self) -> bool {
+        self.is_held || !self.current.life.is_down() || self.unknown_crash().is_some()
+    }
+}
+
+impl Scope {
+    fn survivors(&self) -> Vec<Process> {
+        if self.is_test() { self.0.peers.survivors() } else { self.0.peers.processes() }
+    }
+
+    /// Lets the linked peers survive this scope to which a handle still exists. Returns the names of those that run.
+    pub(crate) fn spare_held(&self) -> Vec<Arc<str>> {
+        let spared = self.0.peers.spare_held();
+        if !spared.is_empty() {
+            register(self);
+        }
+        spared.iter().filter(|peer| !peer.life.is_down()).map(|peer| Arc::clone(&peer.identity.name)).collect()
+    }
+
+    /// The survivors of other tests that this test may depend on, each with its scope. While its own test runs, a peer may
+    /// be private to that test, so it counts only if it has gone down by itself.
+    fn shared(&self) -> Vec<(Self, Process)> {
+        let mut shared = Vec::new();
+        for other in scopes_of_survivors().iter().filter(|other| self.and_outer().all(|own| own.id() != other.id())) {
+            let counts = |peer: &Process| match other.0.ended.get() {
+                Some(_) => peer.matters(),
+                None => peer.exit().is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
+            };
+            shared.extend(other.survivors().into_iter().filter(counts).map(|peer| (other.clone(), peer)));
+        }
+        shared
+    }
+
+    /// The survivors of other tests that this test may depend on, in their current state.
+    pub(crate) fn shared_peers(&self) -> Vec<Snapshot> {
+        self.shared().iter().map(|(_, peer)| Snapshot::of(&peer.current)).collect()
+    }
+
+    /// What those have printed since this scope began.
+    pub(crate) fn shared_output(&self) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for (other, peer) in self.shared() {
+            let own = other.0.console.kept().into_iter().filter(|line| *line.node == *peer.current.identity.name);
+            lines.extend(own.filter_map(|line| {
+                let at = (other.since() + line.at).checked_duration_since(self.since())?;
+                Some(Line { at, is_shown: false, ..line })
+            }));
+        }
+        lines
+    }
+
+    /// The exits of the peers that are not linked to this test, but that it may depend on.
+    pub(crate) fn unlinked_exits(&self) -> Vec<Arc<UnexpectedExit>> {
+        let own = self.and_outer().flat_map(|scope| scope.0.peers.survivors()).filter(|peer| !peer.is_linked);
+        own.chain(self.shared().into_iter().map(|(_, peer)| peer)).filter_map(|peer| peer.exit()).collect()
+    }
+
+    /// The crashes of its unlinked peers that no test has learned of.
+    pub(crate) fn unknown_unlinked_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
+        self.survivors().iter().filter(|peer| !peer.is_linked).filter_map(Process::unknown_crash).collect()
+    }
+
+    /// Stops its survivors as their policies say. A crash that has begun by now is not a consequence of that.
+    pub(crate) async fn stop_survivors(&self) {
+        for peer in self.survivors() {
+            peer.current.life.finish_crash().await;
+        }
+        self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
+    }
+
+    /// Drops the peers, except the survivors that matter. Each peer owns its scope, so neither would be dropped otherwise.
+    pub(crate) fn forget_peers(&self) {
+        self.0.peers.clear(Process::matters);
+        // Only now, since a crash during the stop needs the capture, too.
+        self.network().end();
+        if self.0.peers.survivors().is_empty() {
+            SCOPES.lock().retain(|scope| scope.id() != self.id());
+        }
+    }
+}

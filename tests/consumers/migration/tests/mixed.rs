@@ -1,0 +1,135 @@
+//! Every kind of test in one file, with one helper.
+
+#[path = "support/failures.rs"]
+mod failures;
+mod support;
+
+use std::sync::LazyLock;
+use std::thread;
+
+use peer::block_on;
+use peer::prelude::*;
+use support::{Client, Killing, Redis};
+
+static SHARED: LazyLock<Redis> = LazyLock::new(Redis::shared);
+
+fn uses_both_servers() {
+    let own = Killing(Redis::new());
+    assert_eq!(own.0.ask("INCR own").unwrap(), ":1");
+    // It fails without the directory of the server.
+    assert_eq!(SHARED.ask("SAVE").unwrap(), "+OK");
+}
+
+#[test]
+fn plain() {
+    uses_both_servers();
+    assert!(format!("{:?}", peer::scope().unwrap()).contains("\"plain\""));
+}
+
+#[tokio::test]
+async fn plain_with_a_runtime() {
+    uses_both_servers();
+    // More operations than tokio allows a task before it must yield.
+    let redis = Redis::new();
+    for _ in 0..300 {
+        block_on(redis.peer.wait_for_line("Ready to accept")).unwrap();
+    }
+    redis.peer.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_task_of_a_plain_test_starts_a_server() {
+    let redis = Killing(tokio::spawn(async { Redis::new() }).await.unwrap());
+    assert_eq!(redis.0.ask("PING").unwrap(), "+PONG");
+}
+
+#[test]
+fn a_thread_joins_a_plain_test_only_by_entering_its_scope() {
+    let (scope, own) = (peer::scope().unwrap(), priv_dir().unwrap());
+    // The name of another test does not make it that test.
+    let helper = thread::Builder::new().name("plain".to_owned()).spawn(move || {
+        assert!(format!("{:?}", peer::scope().unwrap()).contains("this program"));
+        let _entered = scope.enter();
+        priv_dir().unwrap()
+    });
+    assert_eq!(helper.unwrap().join().unwrap(), own);
+}
+
+#[peer_test]
+fn a_thread_of_an_annotated_test_has_no_scope() {
+    assert!(thread::spawn(free_port).join().unwrap().unwrap_err().is_noscope());
+}
+
+#[peer_test]
+async fn annotated() {
+    uses_both_servers();
+}
+
+#[peer_test]
+fn synchronous() -> peer::Result {
+    assert!(tokio::runtime::Handle::try_current().is_err());
+    uses_both_servers();
+    let redis = Redis::new();
+    assert_eq!(Client::new(redis.port).ask("PING")?, "+PONG");
+    Ok(())
+}
+
+#[remote]
+fn double(number: u32) -> u32 {
+    number * 2
+}
+
+#[peer_test(nodes = 2)]
+fn synchronous_with_nodes(nodes: Nodes) -> peer::Result {
+    assert_eq!(block_on(nodes.call_all(double, (4,)))?, [8, 8]);
+    Ok(block_on(nodes[0].restart())?)
+}
+
+#[peer_test(nodes = 2, everywhere)]
+fn synchronous_everywhere(_rank: Rank) -> peer::Result {
+    assert!(tokio::runtime::Handle::try_current().is_err());
+    block_on(barrier("both"))?;
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by `failures`"]
+fn annotated_meets_a_crash() {
+    failures::meets_a_crash();
+}
+
+#[peer_test]
+#[ignore = "run by `failures`"]
+fn annotated_starts_the_static() {
+    failures::uses_the_static();
+}
+
+#[peer_test(timetrap = "1s")]
+#[ignore = "run by `failures`"]
+fn annotated_hangs() {
+    block_on(std::future::pending::<()>());
+}
+
+#[test]
+fn a_crash_heads_the_report_of_a_synchronous_test() {
+    let ran = failures::run(&["annotated_meets_a_crash"]);
+    assert_eq!(ran.code, Some(101), "{}", ran.text);
+    let before = ran.text.split_once("peer test `annotated_meets_a_crash` panicked at").expect(&ran.text).0;
+    assert!(
+        before.lines().rev().take(3).any(|line| line.contains("went down: killed by signal 11 (SIGSEGV)")),
+        "{}",
+        ran.text
+    );
+}
+
+#[test]
+fn a_synchronous_test_has_a_timetrap() {
+    let ran = failures::run(&["annotated_hangs"]);
+    assert!(ran.code == Some(101) && ran.text.contains("timed out after"), "{}", ran.text);
+}
+
+#[test]
+fn the_static_of_an_annotated_test_serves_plain_tests() {
+    let ran = failures::run(&["annotated_starts_the_static", "static_2"]);
+    assert_eq!((ran.code, ran.directories()), (Some(0), vec![]), "{}", ran.text);
+}

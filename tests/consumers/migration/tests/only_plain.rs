@@ -1,0 +1,5 @@
+//! An executable without any `#[peer_test]`.
+
+#[path = "support/failures.rs"]
+mod failures;
+mod support;

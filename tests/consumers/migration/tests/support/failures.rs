@@ -1,0 +1,312 @@
+//! Plain tests that fail, or depend on their order, and the tests that run them. Two executables include this file.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{LazyLock, Mutex, OnceLock};
+
+use peer::block_on;
+use peer::prelude::*;
+
+use crate::support::{Killing, Redis};
+
+pub struct Ran {
+    pub code: Option<i32>,
+    /// Standard output, then standard error.
+    pub text: String,
+    bundles: PathBuf,
+}
+
+/// Runs the ignored tests that these arguments select, one after the other.
+pub fn run(arguments: &[&str]) -> Ran {
+    let bundles = priv_dir().unwrap().join(peer::random_name(None));
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    for variable in ["NEXTEST", "RUST_TEST_NOCAPTURE", "GITHUB_STEP_SUMMARY", "PEER_KEEP_DIRS"] {
+        command.env_remove(variable);
+    }
+    command.env("PEER_DUMP_DIR", &bundles).args(["--ignored", "--test-threads=1", "--show-output"]).args(arguments);
+    let output = command.output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    Ran { code: output.status.code(), text, bundles }
+}
+
+impl Ran {
+    /// The directories that the tests have announced, and that still exist.
+    pub fn directories(&self) -> Vec<PathBuf> {
+        let announced = self.text.lines().filter_map(|line| Some(PathBuf::from(line.split_once("DIRECTORY ")?.1)));
+        announced.filter(|directory| directory.exists()).collect()
+    }
+
+    fn reports(&self) -> Vec<String> {
+        fn below(path: &Path) -> Vec<PathBuf> {
+            let entries = std::fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path());
+            entries.flat_map(|path| if path.is_dir() { below(&path) } else { vec![path] }).collect()
+        }
+        let reports = below(&self.bundles).into_iter().filter(|path| path.ends_with("report.txt"));
+        reports.map(|path| std::fs::read_to_string(path).unwrap()).collect()
+    }
+
+    /// The first line of the last section about this test.
+    fn head(&self, test: &str) -> &str {
+        let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
+        section.lines().skip(1).find(|line| !line.starts_with("DIRECTORY")).unwrap()
+    }
+
+    #[track_caller]
+    fn has(&self, code: i32, directories: usize, bundles: usize) -> &Self {
+        let found = (self.code, self.directories().len(), self.reports().len());
+        assert_eq!(found, (Some(code), directories, bundles), "{}", self.text);
+        self
+    }
+
+    #[track_caller]
+    fn is_headed_by_the_crash(&self, test: &str) {
+        assert!(self.head(test).contains("went down: killed by signal 11 (SIGSEGV)"), "{}", self.text);
+        assert!(self.reports().iter().any(|report| report.contains(self.head(test))), "{}", self.text);
+    }
+}
+
+impl Drop for Ran {
+    fn drop(&mut self) {
+        self.directories().iter().for_each(|directory| drop(std::fs::remove_dir_all(directory)));
+    }
+}
+
+fn announced(redis: Redis) -> Redis {
+    println!("DIRECTORY {}", priv_dir().unwrap().display());
+    redis
+}
+
+fn crashed() -> Killing {
+    let redis = Killing(announced(Redis::new()));
+    redis.0.crash();
+    redis
+}
+
+pub fn meets_a_crash() {
+    assert_eq!(crashed().0.ask("PING").unwrap(), "+PONG");
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn panics_after_a_crash() {
+    meets_a_crash();
+}
+
+#[tokio::test]
+#[ignore = "run by the test below"]
+async fn returns_a_failure_after_a_crash() -> peer::Result {
+    crashed().0.ask("PING")?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn returns_another_error_after_a_crash() -> std::io::Result<()> {
+    crashed().0.ask("PING").map(drop)
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn passes_after_a_crash() {
+    crashed();
+}
+
+#[test]
+#[ignore = "run by the test below"]
+#[should_panic = "expected"]
+fn panics_as_expected_after_a_crash() {
+    let _redis = crashed();
+    panic!("expected");
+}
+
+#[test]
+fn a_crash_heads_the_report_and_fails_the_run() {
+    for test in ["panics", "returns_a_failure", "returns_another_error", "passes"] {
+        let test = format!("{test}_after_a_crash");
+        run(&[&format!("failures::{test}")]).has(101, 1, 1).is_headed_by_the_crash(&test);
+    }
+    run(&["panics_as_expected_after_a_crash"])
+        .has(101, 1, 2)
+        .is_headed_by_the_crash("panics_as_expected_after_a_crash");
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn healthy_passes() {
+    announced(Redis::new());
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+#[should_panic = "expected"]
+fn healthy_panics_as_expected() {
+    let _redis = announced(Redis::new());
+    panic!("expected");
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn wrong_by_panic() {
+    assert_eq!(announced(Redis::new()).ask("PING").unwrap(), "+PANG");
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn wrong_by_error() -> Result<(), &'static str> {
+    announced(Redis::new());
+    Err("wrong")
+}
+
+#[test]
+fn a_run_that_passes_leaves_no_directory_and_no_bundle() {
+    let ran = run(&["healthy_"]);
+    assert_eq!(std::fs::read_dir(&ran.has(0, 0, 0).bundles).into_iter().flatten().count(), 0);
+}
+
+#[test]
+fn only_the_test_that_fails_keeps_its_directory() {
+    let ran = run(&["healthy_passes", "wrong_by_panic"]);
+    assert!(ran.has(101, 1, 1).head("wrong_by_panic").starts_with("test `failures::wrong_by_panic` panicked at"));
+    assert!(ran.text.contains(&format!("its directory: {}", ran.directories()[0].display())), "{}", ran.text);
+    // Libtest has captured the output of the server, and shows only that of the failed test.
+    assert_eq!(ran.text.matches("Ready to accept").count(), 1, "{}", ran.text);
+}
+
+#[test]
+fn a_test_that_returns_an_error_of_its_own_keeps_its_directory() {
+    run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
+    run(&["wrong_by_error"]).has(101, 1, 0);
+}
+
+static PID: Mutex<u32> = Mutex::new(0);
+
+#[test]
+#[ignore = "run by the test below"]
+fn order_1_leaves_its_server() {
+    *PID.lock().unwrap() = Redis::new().peer.os_pid().unwrap();
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn order_2_finds_it_gone() {
+    let pid = *PID.lock().unwrap();
+    assert!(pid > 0 && !Path::new(&format!("/proc/{pid}")).exists());
+}
+
+#[test]
+fn a_server_ends_with_its_plain_test() {
+    assert!(run(&["order_"]).has(0, 0, 0).text.contains("2 passed"));
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn waits_for_ever_after_a_crash_of_a_link() {
+    let node = block_on(ct_peer!({ peer_down: PeerDown::Crash })).unwrap();
+    node.cast(abort, ());
+    let _ = block_on(mailbox::<u32>("never").recv_within(peer::UNLIMITED));
+}
+
+#[remote]
+fn abort() {
+    std::process::exit(3);
+}
+
+#[test]
+fn peer_down_crash_ends_the_waits_of_a_plain_test_and_fails_the_run() {
+    let ran = run(&["waits_for_ever_after"]);
+    assert!(ran.has(101, 0, 1).text.contains("a linked peer went down, so the run fails"), "{}", ran.text);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn a_thread_loses_its_server() {
+    std::thread::spawn(|| Redis::new().crash()).join().unwrap();
+}
+
+#[test]
+fn the_crash_of_a_server_of_a_thread_fails_the_run() {
+    let ran = run(&["a_thread_loses_its_server"]);
+    assert!(ran.code == Some(101) && ran.text.contains("no test expected this, so the run fails"), "{}", ran.text);
+    let kept = ran.text.split_once("kept directory: ").expect(&ran.text).1;
+    std::fs::remove_dir_all(kept.trim_end()).unwrap();
+}
+
+static STATIC: LazyLock<Redis> = LazyLock::new(|| announced(Redis::shared()));
+static PORT: OnceLock<u16> = OnceLock::new();
+
+pub fn uses_the_static() {
+    assert_eq!(STATIC.ask("SET kept 1").unwrap(), "+OK");
+    PORT.get_or_init(|| STATIC.port);
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn static_1_starts_it() {
+    uses_the_static();
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn static_2_restarts_it_with_its_data() {
+    assert_eq!(STATIC.ask("SAVE").unwrap(), "+OK");
+    block_on(STATIC.peer.restart()).unwrap();
+    block_on(STATIC.peer.wait_for_line("Ready to accept")).unwrap();
+    assert_eq!(STATIC.ask("INCR kept").unwrap(), ":2");
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn static_3_crashes_it() {
+    STATIC.crash();
+}
+
+#[test]
+#[ignore = "run by the tests below"]
+fn static_4_knows_only_its_port() {
+    crate::support::ask(*PORT.get().unwrap(), "PING").unwrap();
+}
+
+#[test]
+fn a_static_server_keeps_its_directory_until_the_executable_exits() {
+    assert!(run(&["static_1", "static_2"]).has(0, 0, 0).text.contains("2 passed"));
+}
+
+#[test]
+fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
+    let ran = run(&["static_1", "static_3", "static_4"]);
+    ran.has(101, 1, 1).is_headed_by_the_crash("static_4_knows_only_its_port");
+    assert!(ran.text.contains("1 node of the whole executable:"), "{}", ran.text);
+    // This test has a healthy server of its own, and its failure is not about a connection.
+    let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
+    assert!(ran.head("wrong_by_panic").starts_with("test `"), "{}", ran.text);
+    assert!(ran.reports()[0].contains("perhaps unrelated: `peer-"), "{}", ran.text);
+    let ran = run(&["static_1", "static_3"]);
+    assert!(ran.has(0, 0, 0).text.contains("; it is not linked to a test"), "{}", ran.text);
+}
+
+static LINKED: LazyLock<Redis> = LazyLock::new(|| announced(Redis::new()));
+
+#[test]
+#[ignore = "run by the test below"]
+fn linked_1_starts_it() {
+    assert_eq!(LINKED.ask("SAVE").unwrap(), "+OK");
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn linked_2_uses_it() {
+    assert_eq!(LINKED.ask("SAVE").unwrap(), "+OK");
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn linked_3_crashes_it() {
+    LINKED.crash();
+}
+
+#[test]
+fn a_linked_server_in_a_static_outlives_its_plain_test() {
+    let ran = run(&["linked_1", "linked_2"]);
+    assert!(ran.has(0, 0, 0).text.contains("start a server that tests share with `peer::start`"), "{}", ran.text);
+    assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("so the run fails"));
+}

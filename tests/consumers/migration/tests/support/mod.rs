@@ -1,0 +1,85 @@
+//! The spawning helper of the suite, and a blocking client with a runtime of its own.
+#![allow(dead_code, reason = "each test target uses a part")]
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::process::Command;
+
+use peer::block_on;
+use peer::prelude::*;
+
+pub struct Redis {
+    pub peer: Peer,
+    pub port: u16,
+}
+
+impl Redis {
+    /// A server of the calling test.
+    pub fn new() -> Self {
+        Self::start(|options| ct_peer!(options))
+    }
+
+    /// A server of all tests.
+    pub fn shared() -> Self {
+        Self::start(peer::start)
+    }
+
+    fn start(start: fn(StartOptions) -> peer::Start) -> Self {
+        let port = free_port().unwrap();
+        let options = StartOptions::new().program("redis-server").args(["--save", "", "--port", &port.to_string()]);
+        let peer = block_on(start(options.own_dir(true).ready(Ready::Tcp(port)))).unwrap();
+        Self { peer, port }
+    }
+
+    pub fn ask(&self, command: &str) -> io::Result<String> {
+        ask(self.port, command)
+    }
+
+    /// Sends SIGSEGV from outside, and returns when the server has closed its connections.
+    pub fn crash(&self) {
+        let mut connection = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
+        let kill = format!("kill -SEGV {}", self.peer.os_pid().unwrap());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+        let _ = io::copy(&mut connection, &mut io::sink());
+    }
+}
+
+/// Ends its server, as home-made handles do.
+pub struct Killing(pub Redis);
+
+impl Drop for Killing {
+    fn drop(&mut self) {
+        let _ = block_on(self.0.peer.kill());
+    }
+}
+
+/// Sends a command, and returns the first line of the reply.
+pub fn ask(port: u16, command: &str) -> io::Result<String> {
+    let mut connection = TcpStream::connect(("127.0.0.1", port))?;
+    connection.write_all(format!("{command}\r\n").as_bytes())?;
+    let mut reply = String::new();
+    BufReader::new(connection).read_line(&mut reply)?;
+    Ok(reply.trim_end().to_owned())
+}
+
+/// Blocks on its own runtime in each request and in `Drop`, as the crate `postgres` does. That panics inside another runtime.
+pub struct Client {
+    runtime: tokio::runtime::Runtime,
+    port: u16,
+}
+
+impl Client {
+    pub fn new(port: u16) -> Self {
+        Self { runtime: tokio::runtime::Builder::new_current_thread().build().unwrap(), port }
+    }
+
+    pub fn ask(&self, command: &str) -> io::Result<String> {
+        self.runtime.block_on(async { ask(self.port, command) })
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        let _ = self.ask("QUIT");
+    }
+}
