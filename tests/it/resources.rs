@@ -51,10 +51,11 @@ fn mode(path: &Path) -> u32 {
     std::os::unix::fs::PermissionsExt::mode(&std::fs::metadata(path).unwrap().permissions()) & 0o7777
 }
 
-#[test]
+#[peer::test]
 fn resources_need_a_scope() {
-    for error in [peer::priv_dir().unwrap_err(), peer::free_port().unwrap_err()] {
+    for error in std::thread::spawn(|| [peer::priv_dir().unwrap_err(), peer::free_port().unwrap_err()]).join().unwrap()
+    {
         assert!(error.is_noscope());
-        says(error, &["this thread has no scope", "`enter()`", "a `#[peer_test]`"]);
+        says(error, &["this thread has no scope", "`enter()`", "not the thread of a test"]);
     }
 }
