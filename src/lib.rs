@@ -52,7 +52,7 @@
 //!
 //! # Runtime
 //! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that
-//! blocks its runtime does not block its peers.
+//! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in plain `#[test]` functions.
 //!
 //! A node runs sync functions on its own threads, and async functions on its own tokio runtime. That runtime starts
 //! with the first async call.

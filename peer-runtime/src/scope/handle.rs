@@ -49,7 +49,7 @@ pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 
 /// Owns the resources of a test or a program: its linked peers, mailboxes, console, directory and ports.
 ///
-/// Each test has a scope, on its own thread and on all threads of its runtime. On a thread of your own,
+/// Each test has a scope on its own thread, and a `#[peer_test]` also on all threads of its runtime. On any other thread,
 /// [`enter`](Self::enter) it. A program that is not a test has one scope, which ends with the program.
 ///
 /// ```
