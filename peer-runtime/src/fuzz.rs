@@ -8,6 +8,7 @@ mod console;
 #[cfg(feature = "faults")]
 mod faults;
 mod hello;
+mod http;
 mod messages;
 #[cfg(feature = "faults")]
 mod packets;
@@ -24,6 +25,7 @@ pub use console::console;
 #[cfg(feature = "faults")]
 pub use faults::{histories, schedules};
 pub use hello::hello;
+pub use http::http;
 pub use messages::messages;
 #[cfg(feature = "faults")]
 pub use packets::packets;
@@ -47,6 +49,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("hello", hello),
     #[cfg(feature = "faults")]
     ("histories", histories),
+    ("http", http),
     ("messages", messages),
     #[cfg(feature = "faults")]
     ("packets", packets),

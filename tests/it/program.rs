@@ -1,10 +1,14 @@
 //! Programs that are not nodes: when they are ready, their console, their input, their options, and how they end.
 
+mod check;
 mod cli;
+mod command;
 mod directory;
 mod ends;
+mod http;
 mod options;
 mod ready;
+mod socket;
 mod talk;
 
 use std::time::Duration;

@@ -82,13 +82,25 @@ async fn readiness_is_checked_at_the_endpoint(net: Net) -> peer::Result {
     let node = ct_peer!({ network: endpoint }).await?;
     assert_eq!(net.endpoint(&node)?, endpoint);
     let beside = || StartOptions::new().program(("sleep", ["600"])).network(endpoint);
-    ct_peer!(beside().ready(Ready::Probe(("sh", ["-c", "test $(uname -n) = n1"])))).await?;
+    // Only its second run succeeds.
+    let probe = "test $(uname -n) = n1 && ! mkdir probed";
+    ct_peer!(beside().own_dir(true).ready(Ready::Probe(("sh", ["-c", probe])))).await?;
 
     node.call(listen, ("0.0.0.0:7000".into(),)).await?;
     says(
         ct_peer!(beside().ready(Ready::Tcp(7000))).await.unwrap_err(),
         &[&format!("already listens on {endpoint}:7000")],
     );
+
+    let connects = Ready::CheckIp(async |ip| tokio::net::TcpStream::connect((ip, 7000)).await);
+    for (ready, said) in [
+        (Ready::Http("localhost:7000"), &*format!("already listens on {endpoint}:7000")),
+        (connects, "an earlier server"),
+        (Ready::Http("n1:7000"), "write `localhost`"),
+        (Ready::Unix("@db"), "an abstract socket in a `network`"),
+    ] {
+        says(ct_peer!(beside().ready(ready)).await.unwrap_err(), &[said]);
+    }
 
     node.call(listen, ("127.0.0.1:7001".into(),)).await?;
     // A busy machine may not get to a check within the limit.

@@ -3,9 +3,13 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 
+use crate::diag::error::Error;
+
 mod argument;
+mod command;
 mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
@@ -25,7 +29,9 @@ pub use kinds::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, 
 pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
 pub(crate) use ports::NamedPorts;
 pub use ready::Ready;
-pub(crate) use ready::ReadyCondition;
+#[cfg(any(test, fuzzing))]
+pub(crate) use ready::Url;
+pub(crate) use ready::{Check, ReadyCondition, Request, Server, abstract_name};
 
 /// The function of `post_process_args`. It receives all arguments after the executable, and returns those to use.
 pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync>;
@@ -68,6 +74,10 @@ pub struct StartOptions {
     pub(crate) connection: Connection,
     pub(crate) args: Vec<OsString>,
     pub(crate) env: Vec<(OsString, EnvValue)>,
+    /// The peer inherits no variable. Only a `Command` sets this.
+    pub(crate) clears_env: bool,
+    /// The start refuses this setting of the `Command` that the options were made from.
+    pub(crate) unsupported: Option<command::Unsupported>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
     pub(crate) disk: bool,
@@ -414,6 +424,24 @@ impl StartOptions {
         self
     }
 
+    /// All changes of the origin's environment, in order.
+    pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
+        let inherited = self.clears_env.then(std::env::vars_os).into_iter().flatten();
+        inherited.map(|(name, _)| (name, EnvValue::Remove)).chain(self.env.iter().cloned()).collect()
+    }
+
+    /// Rejects what the `Command` of these options has, and a peer cannot have.
+    fn verify_command(&self) -> Result<(), Error> {
+        if let Some(command::Unsupported { what, hint }) = self.unsupported {
+            return Err(Error::bad_option(format!("the `Command` has {what}, which a peer cannot have")).hint(hint));
+        }
+        match self.on.as_ref().filter(|_| self.clears_env) {
+            Some(host) => Err(Error::option("on", host, "`env_clear` of the `Command` works only on this machine")
+                .hint("remove it, and start the program behind `env -i`")),
+            None => Ok(()),
+        }
+    }
+
     pub(crate) fn is_erlang(&self) -> bool {
         self.erlang.is_some()
     }
@@ -448,6 +476,57 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
     }
 }
 
+/// Options that start the command as a [`program`](StartOptions::program).
+///
+/// | of the `Command` | in the peer |
+/// |---|---|
+/// | program, arguments, `env`, `env_remove`, `env_clear`, `current_dir` | the same |
+/// | `stdin` | [`Input::Fed`] for `Stdio::piped()`; otherwise empty |
+/// | `stdout`, `stderr` | the peer's console, also for `Stdio::null()` |
+/// | `process_group` | always a group of its own |
+/// | `uid`, `gid`, `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
+/// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
+///
+/// Only the `Debug` output of a `Command` shows `env_clear`, the standard streams, `uid`, `gid` and `arg0`, so `peer`
+/// reads them there. For tokio's `Command`, pass `command.as_std()`.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let mut command = std::process::Command::new("sh");
+/// command.args(["-c", "echo listening on $PORT; exec sleep 1000"]).env("PORT", "7000");
+/// let server = ct_peer!(StartOptions::from(&command).ready(Ready::Line("listening on 7000"))).await?;
+/// server.stop().await?;
+/// # Ok(()) }
+/// ```
+impl From<&Command> for StartOptions {
+    fn from(command: &Command) -> Self {
+        let command::Hidden { clears_env, pipes_input, unsupported } = command::Hidden::of(command);
+        let options = Self {
+            clears_env,
+            unsupported,
+            current_dir: command.get_current_dir().map(Into::into),
+            input: if pipes_input { Input::Fed } else { Input::Empty },
+            ..Self::default()
+        };
+        options.program(command::program(command)).args(command.get_args()).env(command::variables(command))
+    }
+}
+
+/// The same as for `&Command`.
+impl From<&mut Command> for StartOptions {
+    fn from(command: &mut Command) -> Self {
+        Self::from(&*command)
+    }
+}
+
+/// The same as for `&Command`.
+impl From<Command> for StartOptions {
+    fn from(command: Command) -> Self {
+        Self::from(&command)
+    }
+}
+
 /// Shows on one line the options that differ from the defaults, as in `ct_peer!({ .. })`.
 impl fmt::Display for StartOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -473,6 +552,7 @@ impl fmt::Display for StartOptions {
             ("crashes", self.crashes.map(|crashes| format!("{crashes:?}"))),
             ("ports", (!self.ports.0.is_empty()).then(|| format!("{:?}", self.ports.0))),
             ("args", (!self.args.is_empty()).then(|| format!("{:?}", self.args))),
+            ("env_clear", self.clears_env.then(|| "true".to_owned())),
             ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
             ("disk", self.disk.then(|| "true".to_owned())),

@@ -1,11 +1,10 @@
 //! Where a test reaches a peer.
 
-use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::incarnation::Incarnation;
 use crate::api::ip;
-use crate::api::options::{Exec, Ready, ReadyCondition, StartOptions};
+use crate::api::options::{Exec, ReadyCondition, Server, StartOptions, abstract_name};
 use crate::diag::error::{Error, ErrorKind};
 use crate::process::host::HostConnection;
 use crate::util::name;
@@ -55,25 +54,37 @@ pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     })
 }
 
-/// The options, in which `Ready::Tcp` has the address of a peer on another host or in a network.
-pub(super) fn for_readiness<'a>(
-    options: &'a StartOptions,
-    host: Option<&HostConnection>,
-) -> Result<Cow<'a, StartOptions>, Error> {
-    if let (Some(Ready(ReadyCondition::Tcp(at))), Some(endpoint)) = (&options.ready, options.endpoint())
-        && at.ip() == Ipv4Addr::LOCALHOST
-    {
-        return Ok(Cow::Owned(options.clone().ready(Ready::TcpAt(endpoint.ip(), at.port()))));
-    }
-    match (&options.ready, host) {
-        (Some(ready @ Ready(ReadyCondition::Tcp(at))), Some(host)) if at.ip() == Ipv4Addr::LOCALHOST => {
-            let (host, chosen) = (host.host_address(), ip::of_peer(options).ok().flatten());
-            if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() {
-                return Err(Error::option("ready", ready, "its host has no address that this machine reaches")
-                    .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
-            }
-            Ok(Cow::Owned(options.clone().ready(Ready::TcpAt(chosen.unwrap_or(host.ip), at.port()))))
+/// The condition of `ready`, with the address of a peer on another host or in a network in place of 127.0.0.1.
+pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
+    let ready = options.ready.clone().unwrap_or_default();
+    let refuse = |problem| {
+        Error::option("ready", &ready, problem).hint("use `Ready::Line`, or a `Ready::Probe`, which runs there")
+    };
+    let chosen = ip::of_peer(options).ok().flatten();
+    // `None` for a peer in the network of this machine.
+    let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
+        (Some(endpoint), _) => Ok(Some(endpoint.ip())),
+        (None, Some(host)) if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() => {
+            Err(refuse("its host has no address that this machine reaches"))
         }
-        _ => Ok(Cow::Borrowed(options)),
+        (None, host) => Ok(host.map(|host| chosen.unwrap_or(host.ip))),
+    };
+    let (mut condition, is_in_network) = (ready.0.clone(), options.endpoint().is_some());
+    match &mut condition {
+        ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => at.set_ip(elsewhere()?.unwrap_or(at.ip())),
+        ReadyCondition::Http(url, _) => match url.request.as_mut().map(|request| &mut request.server) {
+            Ok(server) if server.is_peer() => *server = elsewhere()?.map_or_else(|| server.clone(), Server::Ip),
+            Ok(Server::Name(_)) if is_in_network => {
+                return Err(Error::option("ready", &ready, "the test cannot resolve the names of a `network`")
+                    .hint("write `localhost`, which stands for the address of the peer"));
+            }
+            _ => {}
+        },
+        ReadyCondition::Check(check) if check.needs_ip => check.ip = elsewhere()?.or(chosen).unwrap_or_else(ip::own),
+        ReadyCondition::Unix(path) if is_in_network && abstract_name(path).is_some() => {
+            return Err(refuse("the test cannot reach an abstract socket in a `network`"));
+        }
+        _ => {}
     }
+    Ok(condition)
 }

@@ -14,7 +14,6 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
-use super::address;
 use super::boot_result::BootWaiter;
 use super::console::Console;
 use super::control::{self, Control, Wiring};
@@ -237,7 +236,7 @@ pub(super) async fn begin(
         Arc::clone(&launch_spec.command_line)
     };
     net::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
-    let readiness = Readiness::before(&*address::for_readiness(options, host.as_deref())?).await?;
+    let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
     let (spawn, disk) = (|request| spawn(request, launch_spec, &node, host.as_ref()), launch_spec.disk.clone());
     let spawned = match &disk {
         Some(disk) => disk.spawn(request, spawn).await?,

@@ -22,6 +22,7 @@ mod own_process;
 mod ports;
 #[cfg(feature = "faults")]
 pub(crate) mod seccomp;
+mod short_path;
 mod signals;
 mod tcp_owner;
 mod wakeups;
@@ -47,6 +48,7 @@ pub(crate) use main_thread::MainThread;
 pub(crate) use orphans::{Orphans, dies_with_parent, has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
 pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set_session_priority};
 pub(crate) use ports::{default_interface, ephemeral_ports, is_listed_for_udp, network_identity, reserved_ports};
+pub(crate) use short_path::ShortPath;
 pub(crate) use signals::{SignalFd, block_signals, close_from};
 pub(crate) use tcp_owner::is_connected_to;
 pub(crate) use wakeups::{Arrivals, Wakeups, acknowledge};

@@ -72,7 +72,7 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         _ if options.relays_console() => Output::Console,
         _ => Output::Inherited,
     };
-    let (env, current_dir) = (options.env.clone(), options.current_dir.clone());
+    let (env, current_dir) = (options.env_changes(), options.current_dir.clone());
     Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
         program: program_of(command, options),
         arg0: None,
         args: command.args.clone(),
-        env: options.env.clone(),
+        env: options.env_changes(),
         current_dir: options.current_dir.clone(),
         output: Output::Console,
         intercept: None,

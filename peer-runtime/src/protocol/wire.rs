@@ -12,6 +12,7 @@
 pub(crate) mod dialect;
 pub(crate) mod first_edition;
 pub(crate) mod frame;
+pub(crate) mod http;
 pub(super) mod item;
 pub(crate) mod keeper;
 pub(crate) mod message;

@@ -15,6 +15,8 @@ use tokio::task::JoinHandle;
 use crate::util::threads;
 use crate::util::timeouts::{self, Deadline};
 
+pub(crate) const NAME: &str = "peer-control";
+
 pub(crate) fn handle() -> &'static Handle {
     static PLANE: OnceLock<Handle> = OnceLock::new();
     PLANE.get_or_init(|| {
@@ -25,7 +27,7 @@ pub(crate) fn handle() -> &'static Handle {
             .build()
             .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`"));
         let handle = runtime.handle().clone();
-        threads::spawn("peer-control", move || runtime.block_on(timeouts::keep_clock()))
+        threads::spawn(NAME, move || runtime.block_on(timeouts::keep_clock()))
             .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`"));
         handle
     })

@@ -55,8 +55,9 @@ async fn driven_relative() -> peer::Result {
     let program = ct_peer!({ program: "./program", current_dir: "sub", args: ["1000"] }).await?;
     assert_eq!(std::fs::read_link(format!("/proc/{}/cwd", program.os_pid().unwrap()))?, root.join("sub"));
     ct_peer!({ program: "./program", args: ["1000"] }).await?;
-    ct_peer!({ program: "sleep", args: ["1000"], current_dir: "sub", ready: Ready::Probe(("./program", ["0"])) })
-        .await?;
+    std::os::unix::fs::symlink(which("test"), "test")?;
+    let (script, ready) = (": > ready; exec sleep 1000", Ready::Probe(("./test", ["-e", "ready"])));
+    ct_peer!({ program: "sh", args: ["-c", script], current_dir: "sub", ready: ready }).await?;
     Ok(())
 }
 

@@ -7,12 +7,12 @@ use peer::BootNotices;
 
 use super::*;
 
-fn text(path: &Path) -> &str {
+pub(super) fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
 /// Starts a program without waiting. Asserts that the program becomes ready after `act`, and not earlier.
-async fn becomes_ready(options: StartOptions, act: impl FnOnce()) -> peer::Result<Peer> {
+pub(super) async fn becomes_ready(options: StartOptions, act: impl FnOnce()) -> peer::Result<Peer> {
     let mut boots = BootNotices::new();
     let peer = peer::start_link(options.wait_boot(boots.tagged("server"))).await?;
     assert!(boots.recv_within(SOON).await.unwrap_err().is_timeout());
@@ -158,9 +158,31 @@ async fn by_a_probe() -> peer::Result {
     let options = shell(script, [text(&fifo), text(&file)]).ready(Ready::Probe(("test", ["-e", text(&file)])));
     becomes_ready(options, || release(&fifo)).await?.stop().await?;
     // The probe has the directory and the environment of the program, and no input.
-    let script = r#"[ "$MODE" = test ] && [ "$PWD" = / ] && ! read -r line"#;
-    let options = shell("exec sleep 1000", []).env([("MODE", "test")]).current_dir("/");
-    peer::start_link(patient(options.ready(Ready::Probe(("sh", ["-c", script]))))).await?;
+    let script = r#"[ "$MODE" = test ] && [ "$PWD" = / ] && ! read -r line && [ -e "$0" ]"#;
+    let file = folder.path("second");
+    let options = shell(r#": > "$1"; exec sleep 1000"#, [text(&file)]).env([("MODE", "test")]).current_dir("/");
+    peer::start_link(patient(options.ready(Ready::Probe(("sh", ["-c", script, text(&file)]))))).await?;
+    Ok(())
+}
+
+#[peer_test]
+async fn a_probe_that_succeeds_without_the_program_is_refused() {
+    let options = shell("exec sleep 1000", []).ready(Ready::Probe("true"));
+    let error = refused(peer::start_link(options)).await;
+    assert!(error.is_bad_option() && error.node().is_none(), "{error}");
+    says(&error, &["option `ready: Probe(\"true\")`", "succeeds before the program has started", "an earlier server"]);
+}
+
+#[peer_test]
+async fn a_file_that_an_earlier_server_still_writes_does_not_count() -> peer::Result {
+    if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
+        return Ok(()); // It cannot list the files of other processes.
+    }
+    let log = peer::priv_dir()?.join("log");
+    let script = r#"exec 3>> "$1"; echo open; while sleep 0.01; do echo alive >&3; done"#;
+    peer::start_link(shell(script, [text(&log)]).ready(Ready::Line("open"))).await?;
+    let options = shell("exec sleep 1000", []).ready(Ready::File(&log));
+    times_out(options, &["has had the file open for writing since before the start"]).await;
     Ok(())
 }
 
@@ -174,6 +196,7 @@ async fn probes_do_not_survive() -> peer::Result {
         let options = options.ready(Ready::Probe(probe));
         let mut probe = if stop {
             let peer = peer::start_link(options.wait_boot(WaitBoot::No)).await?;
+            assert!(!line.held().is_held(DEADLINE), "the run before the spawn is still there");
             let mut probe = line.held();
             assert!(probe.is_held(SOON));
             assert_eq!(peer.state(), PeerState::Booting);
@@ -182,6 +205,7 @@ async fn probes_do_not_survive() -> peer::Result {
         } else {
             let error = refused(peer::start_link(options.wait_boot(WaitBoot::For(Duration::from_secs(2))))).await;
             assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
+            assert!(!line.held().is_held(DEADLINE), "the run before the spawn is still there");
             line.held()
         };
         assert!(!probe.is_held(DEADLINE), "the probe is still there");
@@ -211,7 +235,7 @@ async fn a_probe_that_times_out_is_killed_and_reported() {
 
 /// Asserts that the start times out, and that its error has `words`. On a busy machine the program may not have run
 /// when the time is over, so the time doubles until the error has them.
-async fn times_out(options: StartOptions, words: &[&str]) -> peer::Error {
+pub(super) async fn times_out(options: StartOptions, words: &[&str]) -> peer::Error {
     let mut limit = SOON;
     loop {
         let error = refused(peer::start_link(options.clone().wait_boot(WaitBoot::For(limit)))).await;

@@ -240,6 +240,15 @@ pub struct Exec {
 const LAUNCHERS: [&str; 5] = ["ssh", "docker", "podman", "kubectl", "srun"];
 
 impl Exec {
+    /// Why it cannot be executed, if that is certain.
+    pub(super) fn problem(&self) -> Option<&'static str> {
+        if self.program.as_os_str().is_empty() {
+            return Some("the program is empty");
+        }
+        let mut words = self.args.iter().map(OsString::as_os_str).chain([self.program.as_os_str()]);
+        words.any(|word| word.as_encoded_bytes().contains(&0)).then_some("it contains a NUL byte")
+    }
+
     /// The program, if it is one of [`LAUNCHERS`]. Other prefixes (`env`, `nice`, `strace`, `sh`) start the node on
     /// this machine.
     pub(crate) fn launcher(&self) -> Option<&'static str> {

@@ -1,15 +1,28 @@
 //! `ready`: when a program counts as started.
 
+use std::ffi::OsStr;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use super::kinds::Exec;
+use crate::api::eventually::Look;
+
+mod check;
+mod url;
+
+pub(crate) use check::Check;
+pub(crate) use url::{Request, Server, Url};
 
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
 /// The start waits for it as long as [`wait_boot`](crate::StartOptions::wait_boot) says. If the program ends first, the
 /// start fails at once, with the exit status and the last output.
+///
+/// An earlier server cannot satisfy a condition. Before each start and restart, `peer` tries the condition once. If it
+/// already holds, the start fails with `is_bad_option`, and spawns nothing. [`File`](Self::File) waits for a change
+/// instead.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -32,6 +45,10 @@ pub(crate) enum ReadyCondition {
     Tcp(SocketAddr),
     File(PathBuf),
     Probe(Exec),
+    Unix(PathBuf),
+    /// Without a status, any of 200 to 299 counts.
+    Http(Url, Option<u16>),
+    Check(Check),
 }
 
 #[expect(non_snake_case, non_upper_case_globals, reason = "users write them like the variants of an enum")]
@@ -63,6 +80,9 @@ impl Ready {
     /// Ready when this file exists and has changed since before the start: a file of an earlier run does not count. A
     /// relative path starts at the working directory of the program. The file may still be empty.
     ///
+    /// A change does not count while a process has the file open for writing that already had it open before the start.
+    /// If the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
+    ///
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -80,9 +100,144 @@ impl Ready {
     /// Ready when this command ends with exit status 0: a program, or a pair of a program and its arguments. It runs
     /// repeatedly, one run at a time, in the directory and with the environment of the program. A run is killed after
     /// 5 s.
+    ///
+    /// The first run precedes the spawn, and must fail. So the command should try once, and not wait for the program.
     pub fn Probe(command: impl Into<Exec>) -> Self {
         Self(ReadyCondition::Probe(command.into()))
     }
+
+    /// Ready when the Unix socket at this path accepts a connection, which is then closed. A relative path starts at the
+    /// working directory of the program, and the path can have any length. The socket file of an earlier run does not
+    /// count. On Linux, `"@name"` is an abstract socket.
+    ///
+    /// The start fails with `is_bad_option` if another process already listens there, if the peer runs on another host,
+    /// and for an abstract socket in a network.
+    ///
+    /// ```no_run
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let redis = StartOptions::new().program("redis-server").args(["--port", "0", "--unixsocket", "redis.sock"]);
+    /// peer::start_link(redis.own_dir(true).ready(Ready::Unix("redis.sock"))).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn Unix(path: impl Into<PathBuf>) -> Self {
+        Self(ReadyCondition::Unix(path.into()))
+    }
+
+    /// Ready when a GET request for this URL gets a status from 200 to 299. The request uses HTTP/1.1 and no proxy,
+    /// follows no redirect, and is repeated if it gets no status within 5 s. A time-out reports the last status.
+    ///
+    /// The URL may lack `http://`, and may contain `user:password@`, which reports hide. `localhost` is 127.0.0.1 or
+    /// `::1`. On another host and in a network, `localhost` and 127.0.0.1 stand for [`Peer::ip`](crate::Peer::ip).
+    ///
+    /// The start fails with `is_bad_option` if another process already listens on the port, for `https`, and for the name
+    /// of a host in a network. For TLS, or to ask through a proxy that already runs, use [`Check`](Self::Check).
+    ///
+    /// ```no_run
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let port = peer::free_port()?;
+    /// let health = Ready::Http(format!("http://localhost:{port}/health"));
+    /// ct_peer!({ program: "mydb", args: ["--port", port], ready: health }).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn Http(url: impl AsRef<str>) -> Self {
+        Self(ReadyCondition::Http(Url::new(url.as_ref()), None))
+    }
+
+    /// Like [`Http`](Self::Http), with exactly this status.
+    ///
+    /// ```
+    /// let ready = peer::Ready::HttpStatus("localhost:9200", 401);
+    /// assert_eq!(ready.to_string(), r#"HttpStatus("localhost:9200", 401)"#);
+    /// ```
+    pub fn HttpStatus(url: impl AsRef<str>, status: u16) -> Self {
+        Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
+    }
+
+    /// Ready when this async closure returns `true`, `Some` or `Ok`, as for [`eventually`](crate::eventually). It is
+    /// called repeatedly, also at each restart. A time-out reports its last error, and a panic fails the start at once.
+    ///
+    /// The first call precedes the spawn, and must fail. So the closure should try once, and not wait for the program. A
+    /// call is cancelled after 5 s, and that limit then doubles.
+    ///
+    /// Each call has a thread of the test process, in a tokio runtime of `peer`. So it may block, and the test needs no
+    /// runtime. Run a client that has its own runtime in `tokio::task::spawn_blocking`. The thread belongs to no scope:
+    /// call [`priv_dir`](crate::priv_dir) outside the closure.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let state = peer::priv_dir()?.join("state");
+    /// let script = r#"echo leader > "$1"; exec sleep 1000"#;
+    /// let options = StartOptions::new().program(("sh", ["-c", script, "sh"])).arg(&state);
+    /// let is_leader = Ready::Check(async move || match std::fs::read_to_string(&state) {
+    ///     Ok(role) if role == "leader\n" => Ok(()),
+    ///     other => Err(format!("its role is {other:?}")),
+    /// });
+    /// peer::start_link(options.ready(is_leader)).await?;
+    /// # Ok(()) }
+    /// ```
+    #[track_caller]
+    pub fn Check<L: Look>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
+        Self(ReadyCondition::Check(Check::new(false, async move |_| check().await)))
+    }
+
+    /// Like [`Check`](Self::Check), with a closure that receives [`Peer::ip`](crate::Peer::ip). In a container or a
+    /// network, the test does not know that address before the start.
+    ///
+    /// ```no_run
+    /// use peer::prelude::*;
+    /// # async fn ping(_: std::net::SocketAddr) -> std::io::Result<()> { Ok(()) }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let answers = Ready::CheckIp(async |ip| ping((ip, 7000).into()).await);
+    /// ct_peer!({ on: peer::Host::docker("mydb"), program: "mydb", ready: answers }).await?;
+    /// # Ok(()) }
+    /// ```
+    #[track_caller]
+    pub fn CheckIp<L: Look>(check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
+        Self(ReadyCondition::Check(Check::new(true, check)))
+    }
+}
+
+impl ReadyCondition {
+    /// Whether the origin can check it only for a program on the same machine.
+    pub(super) fn is_local(&self) -> bool {
+        // 127.0.0.1 stands for the address of the peer.
+        let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
+        match self {
+            Self::Tcp(at) => is_local(at.ip()),
+            Self::Http(url, _) => matches!(url.request, Ok(Request { server: Server::Ip(ip), .. }) if is_local(ip)),
+            Self::File(_) | Self::Unix(_) => true,
+            Self::Spawned | Self::Line(_) | Self::Probe(_) | Self::Check(_) => false,
+        }
+    }
+
+    /// Why it is never ready, if that is certain.
+    pub(super) fn problem(&self) -> Option<&'static str> {
+        match self {
+            Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
+            Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
+            Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
+            Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => Some("the path is empty"),
+            Self::Unix(path) if abstract_name(path).is_some() => {
+                (!cfg!(target_os = "linux")).then_some("only Linux has abstract sockets")
+            }
+            Self::File(path) | Self::Unix(path) if path.as_os_str().as_bytes().contains(&0) => {
+                Some("it contains a NUL byte")
+            }
+            Self::Http(_, Some(..200 | 600..)) => Some("the status must be between 200 and 599"),
+            Self::Http(url, _) => url.request.as_ref().err().copied(),
+            Self::Probe(command) => command.problem(),
+            _ => None,
+        }
+    }
+}
+
+/// The name of an abstract socket, which is written with `@` or a NUL byte before it.
+pub(crate) fn abstract_name(path: &Path) -> Option<&OsStr> {
+    let [b'@' | 0, name @ ..] = path.as_os_str().as_bytes() else { return None };
+    Some(OsStr::from_bytes(name))
 }
 
 /// [`Ready::Spawned`].
@@ -102,6 +257,11 @@ impl fmt::Display for Ready {
             ReadyCondition::Tcp(at) => write!(f, "TcpAt({at})"),
             ReadyCondition::File(path) => write!(f, "File({path:?})"),
             ReadyCondition::Probe(command) => write!(f, "Probe({command})"),
+            ReadyCondition::Unix(path) => write!(f, "Unix({path:?})"),
+            ReadyCondition::Http(url, None) => write!(f, "Http({url:?})"),
+            ReadyCondition::Http(url, Some(status)) => write!(f, "HttpStatus({url:?}, {status})"),
+            ReadyCondition::Check(check) if check.needs_ip => write!(f, "CheckIp({check})"),
+            ReadyCondition::Check(check) => write!(f, "Check({check})"),
         }
     }
 }

@@ -32,6 +32,7 @@ impl StartOptions {
         if let Some((name, problem)) = self.name.as_ref().and_then(|name| Some((name, name::problem(name)?))) {
             return refuse("name", format!("{name:?}"), problem);
         }
+        self.verify_command()?;
         self.verify_host()?;
         if let Some((exec, problem)) = self.exec.as_ref().and_then(|exec| Some((exec, exec.problem()?))) {
             return refuse("exec", exec, problem);
@@ -276,40 +277,6 @@ impl StartOptions {
             _ => None,
         };
         problem.map_or(Ok(()), |problem| refuse("host", format!("{host:?}"), problem))
-    }
-}
-
-impl Exec {
-    /// Why it cannot be executed, if that is certain.
-    fn problem(&self) -> Option<&'static str> {
-        if self.program.as_os_str().is_empty() {
-            return Some("the program is empty");
-        }
-        (has_nul(self.program.as_os_str()) || self.args.iter().any(|arg| has_nul(arg))).then_some(NUL)
-    }
-}
-
-impl ReadyCondition {
-    /// Whether the origin can check it only for a program on the same machine.
-    fn is_local(&self) -> bool {
-        match self {
-            // 127.0.0.1 stands for the address of the peer.
-            Self::Tcp(at) => at.ip().is_loopback() && at.ip() != std::net::Ipv4Addr::LOCALHOST,
-            Self::File(_) => true,
-            Self::Spawned | Self::Line(_) | Self::Probe(_) => false,
-        }
-    }
-
-    /// Why it is never ready, if that is certain.
-    fn problem(&self) -> Option<&'static str> {
-        match self {
-            Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
-            Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
-            Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
-            Self::File(path) if path.as_os_str().is_empty() => Some("the path is empty"),
-            Self::Probe(command) => command.problem(),
-            _ => None,
-        }
     }
 }
 

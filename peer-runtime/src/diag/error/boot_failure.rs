@@ -148,10 +148,7 @@ impl BootFailure {
             Self::Down { phase, reason, .. } => (phase, reason),
         };
         let hint = match (phase, reason) {
-            (BootPhase::Ready { problem: Some(_), .. }, _) => {
-                "install the program of the probe; write its arguments as a list, as in \
-                `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
-            }
+            (BootPhase::Ready { problem: Some(_), advice, .. }, _) => advice.as_ref()?,
             (BootPhase::Ready { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }

@@ -1,12 +1,18 @@
 //! A file whose change shows that a program is ready.
 
-use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, Metadata};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
+
+use rustix::fs::{Mode, OFlags};
+
+use crate::os::{self, processes};
+use crate::util::io_thread;
 
 /// Shows whether a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+struct Stamp {
     file: (u64, u64),
     size: u64,
     modified: (i64, i64),
@@ -14,13 +20,54 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    pub(super) fn of(path: &Path) -> io::Result<Self> {
-        let found = std::fs::metadata(path)?;
-        Ok(Self {
+    fn of(found: &Metadata) -> Self {
+        Self {
             file: (found.dev(), found.ino()),
             size: found.size(),
             modified: (found.mtime(), found.mtime_nsec()),
             changed: (found.ctime(), found.ctime_nsec()),
-        })
+        }
     }
+}
+
+/// The file that was there before the start.
+#[derive(Debug)]
+pub(super) struct Earlier {
+    stamp: Stamp,
+    /// The other processes that had it open for writing.
+    writers: Vec<u32>,
+    /// Keeps the number of a socket's inode in use: a new socket could get it, and the same coarse time.
+    _socket: Option<OwnedFd>,
+}
+
+impl Earlier {
+    pub(super) async fn at(path: &Path) -> Option<Self> {
+        let found = fs::metadata(path).ok()?;
+        let pin = || rustix::fs::open(path, os::OPEN_TO_ENTER | OFlags::CLOEXEC, Mode::empty()).ok();
+        let socket = found.file_type().is_socket().then(pin).flatten();
+        let mut writers = Vec::new();
+        if found.is_file() {
+            let path = path.to_owned();
+            let others = move || writers_among(processes::all().filter(|pid| *pid != std::process::id()), &path);
+            // Reading the descriptors of all processes takes a while.
+            writers = io_thread::handle().spawn_blocking(others).await.unwrap_or_default();
+        }
+        Some(Self { stamp: Stamp::of(&found), writers, _socket: socket })
+    }
+
+    /// Why `found`, which is now at `path`, need not be the work of the new program.
+    pub(super) fn doubt(&self, path: &Path, found: &Metadata) -> Option<String> {
+        let stamp = Stamp::of(found);
+        if stamp == self.stamp {
+            return Some("the file has not changed since the program started".to_owned());
+        }
+        let writer = *writers_among(self.writers.iter().copied(), path).first()?;
+        let name = processes::name(writer);
+        Some(format!("`{name}` (os pid {writer}) has had the file open for writing since before the start"))
+    }
+}
+
+fn writers_among(pids: impl Iterator<Item = u32>, path: &Path) -> Vec<u32> {
+    let Ok(path) = fs::canonicalize(path) else { return Vec::new() };
+    pids.filter(|pid| os::written_files(*pid).iter().any(|(_, name, _)| *name == path)).collect()
 }

@@ -4,14 +4,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use socket2::SockRef;
+use tokio::net::TcpStream;
 
 use crate::api::options::Endpoint;
 use crate::net;
 use crate::util::io_thread;
 use crate::util::timeouts::{ANSWER, Deadline, display};
 
-/// Connects, and closes the connection. The error says what happened instead.
-pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<(), String> {
+/// Connects to a listener. The error says what happened instead.
+pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<TcpStream, String> {
     match io_thread::within(Deadline::after(ANSWER), net::connect_from(from, at)).await {
         None => Err(format!("no answer within {}", display(ANSWER))),
         Some(Err(error)) => Err(error.to_string()),
@@ -24,7 +25,7 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<()
                 let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
                 return Err("nothing listens there".to_owned());
             }
-            Ok(())
+            Ok(stream)
         }
     }
 }

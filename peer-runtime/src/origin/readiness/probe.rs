@@ -4,37 +4,34 @@ use std::io;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use tokio::sync::watch;
 
 use super::super::last_output::Tail;
+use super::look::{Interrupt, Look};
+use crate::api::options::Exec;
 use crate::diag::reason::Reason;
 use crate::process::client::Spawned;
 use crate::protocol::link::reader::Reader;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, GONE, KILLED, display};
 
-/// One run of a program's probe; then it is killed.
-const PROBE: Duration = Duration::from_secs(5);
-
 /// The lines of its output in an error.
 const LINES: usize = 10;
 
-pub(super) enum Probed {
-    Passed,
-    /// How it ended, and what it printed.
-    Failed(String),
-    /// It cannot be executed, and a retry would not help.
-    Impossible(io::Error),
-    /// The program has ended.
-    Ended,
-}
-
-/// Waits until the command ends, its time is over, or the program that it checks has ended.
-pub(super) async fn run(spawned: io::Result<Spawned>, ending: &mut watch::Receiver<bool>) -> Probed {
+/// Waits until the command ends, or kills it after `time` or at the interrupt.
+pub(super) async fn run(
+    command: &Exec,
+    spawned: io::Result<Spawned>,
+    time: Duration,
+    mut interrupt: Interrupt<'_>,
+) -> Look {
+    let failed = |how: String| Look::NotYet(format!("its last run: {how}"));
     let Spawned { process, stdin, console, .. } = match spawned {
         Ok(spawned) => spawned,
-        Err(error) if is_lasting(&error) => return Probed::Impossible(error),
-        Err(error) => return Probed::Failed(format!("cannot execute it: {error}")),
+        Err(error) => {
+            let problem = format!("cannot execute the probe {command}: {error}");
+            let retry = || failed(format!("cannot execute it: {error}"));
+            return hint_if_lasting(&error).map_or_else(retry, |hint| Look::Never { problem, hint });
+        }
     };
     drop(stdin);
     let mut tail = Tail::default();
@@ -42,15 +39,13 @@ pub(super) async fn run(spawned: io::Result<Spawned>, ending: &mut watch::Receiv
     // Without its output, the exit status is enough.
     let reader = console.and_then(|console| Reader::new(console).ok());
     let mut is_open = reader.is_some();
-    let limit = Deadline::after(PROBE);
+    let limit = Deadline::after(time);
     let over = loop {
         tokio::select! {
             biased;
             _ = process.ended() => break None,
-            () = io_thread::is_set(ending) => break Some(Probed::Ended),
-            () = limit.passed() => {
-                break Some(Probed::Failed(format!("still running after {}: killed", display(PROBE))));
-            }
+            () = &mut interrupt => break Some(Look::Ended),
+            () = limit.passed() => break Some(failed(format!("still running after {}: killed", display(time)))),
             read = read(reader.as_ref(), &mut buffer), if is_open => match read {
                 0 => is_open = false,
                 bytes => tail.push(&buffer[..bytes]),
@@ -81,17 +76,26 @@ pub(super) async fn run(spawned: io::Result<Spawned>, ending: &mut watch::Receiv
         text => format!(", and it printed:\n{text}"),
     };
     match (over, status) {
-        (Some(Probed::Failed(how)), _) => Probed::Failed(format!("{how}{printed}")),
+        (Some(Look::NotYet(how)), _) => Look::NotYet(format!("{how}{printed}")),
         (Some(over), _) => over,
-        (None, Some(Reason::Exited(0))) => Probed::Passed,
-        (None, Some(how)) => Probed::Failed(format!("{how}{printed}")),
-        (None, None) => Probed::Failed("its exit status is unknown".to_owned()),
+        (None, Some(Reason::Exited(0))) => Look::Ready,
+        (None, Some(how)) => failed(format!("{how}{printed}")),
+        (None, None) => failed("its exit status is unknown".to_owned()),
     }
 }
 
-fn is_lasting(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory)
-        || error.raw_os_error() == Some(Errno::NOEXEC.raw_os_error())
+/// What to change, if another attempt to execute the probe would fail, too.
+fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
+    Some(match error.kind() {
+        io::ErrorKind::NotFound => {
+            "install the program of the probe; write its arguments as a list, as in \
+            `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
+        }
+        io::ErrorKind::PermissionDenied => "name a file that this user may execute",
+        io::ErrorKind::NotADirectory => "keep the working directory of the program until it is ready",
+        _ if Errno::from_io_error(error) == Some(Errno::NOEXEC) => "if the probe is a script, add a `#!` line",
+        _ => return None,
+    })
 }
 
 async fn read(reader: Option<&Reader>, buffer: &mut [u8]) -> usize {

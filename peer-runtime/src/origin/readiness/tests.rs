@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpSocket;
 
-use super::{Search, connect};
+use super::line::Search;
+use super::port::connect;
 use crate::util::io_thread;
 
 /// A port without a listener, which Linux may also choose as the source port of a connection.
@@ -33,7 +34,7 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
         for _ in 0..60_000 {
             match connect(None, at).await {
                 Err(error) if !error.contains("nothing listens") => {}
-                found => return done.send(found).unwrap(),
+                found => return done.send(found.map(drop)).unwrap(),
             }
         }
         // No attempt had this port as its source.

@@ -1,0 +1,69 @@
+//! Start options from a `std::process::Command`.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// What a `Command` stores in place of a program, an argument or a directory with a NUL byte.
+const HAD_NUL: &str = "<string-with-nul>";
+
+/// What only the `Debug` output of a `Command` shows.
+pub(super) struct Hidden {
+    pub(super) clears_env: bool,
+    pub(super) pipes_input: bool,
+    pub(super) unsupported: Option<Unsupported>,
+}
+
+/// A setting of a `Command` that a peer cannot have.
+#[derive(Clone, Copy)]
+pub(crate) struct Unsupported {
+    pub(super) what: &'static str,
+    pub(super) hint: &'static str,
+}
+
+impl Hidden {
+    pub(super) fn of(command: &Command) -> Self {
+        // Each field has a line. Strings are quoted and escaped, so none of them looks like a field.
+        let text = format!("{command:#?}");
+        let lines: Vec<_> = text.lines().map(str::trim).collect();
+        let after = |field: &str| lines.windows(2).find(|pair| pair[0] == field).map(|pair| pair[1]);
+        let is_set = |field: &str| after(&format!("{field}: Some(")).is_some();
+        let is_file = |stream: &str| after(&format!("{stream}: Some(")) == Some("Fd(");
+        let program = lines.iter().find_map(|line| line.strip_prefix("program: "));
+        let words = command.get_args().chain([command.get_program()]);
+        let has_nul = words.chain(command.get_current_dir().map(Path::as_os_str)).any(|word| word == HAD_NUL);
+        let user = "remove it, and start the program behind `setpriv --reuid=USER --regid=GROUP --clear-groups`";
+        let output = "remove it, and read the output with `Peer::output` or `Peer::wait_for_line`";
+        let settings = [
+            (has_nul, "a NUL byte", "remove it"),
+            (is_set("uid"), "`uid`", user),
+            (is_set("gid"), "`gid`", user),
+            (is_set("groups"), "`groups`", user),
+            (
+                after("args: [").zip(program).is_some_and(|(first, program)| first != program),
+                "`arg0`",
+                "remove it, and start a symbolic link with that name",
+            ),
+            (is_file("stdin"), "a file or pipe as `stdin`", "set `Stdio::piped()`, and write with `Peer::input`"),
+            (is_file("stdout"), "a file or pipe as `stdout`", output),
+            (is_file("stderr"), "a file or pipe as `stderr`", output),
+        ];
+        Self {
+            clears_env: lines.contains(&"clear: true,"),
+            pipes_input: after("stdin: Some(") == Some("MakePipe,"),
+            unsupported: settings.into_iter().find_map(|(is, what, hint)| is.then_some(Unsupported { what, hint })),
+        }
+    }
+}
+
+/// The program, by a path from the directory of the origin. A `Command` finds a relative path from its own directory.
+pub(super) fn program(command: &Command) -> PathBuf {
+    let program = Path::new(command.get_program());
+    let is_path = program.as_os_str().as_encoded_bytes().contains(&b'/');
+    command.get_current_dir().filter(|_| is_path).map_or_else(|| program.to_owned(), |dir| dir.join(program))
+}
+
+/// The variables that it sets or removes.
+pub(super) fn variables(command: &Command) -> impl Iterator<Item = (OsString, Option<OsString>)> {
+    command.get_envs().map(|(name, value)| (name.to_owned(), value.map(ToOwned::to_owned)))
+}

@@ -1,0 +1,76 @@
+//! The closure of `Ready::Check`.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+use std::panic::{AssertUnwindSafe, Location};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use crate::api::eventually::Look;
+use crate::util::{io_thread, threads};
+
+/// One call of the closure. The error is the text of its result.
+type Call = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+
+struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);
+
+/// What the closure has captured may block or panic when it is dropped, so the I/O thread leaves that to another thread.
+impl Drop for Closure {
+    fn drop(&mut self) {
+        if std::thread::current().name() == Some(io_thread::NAME) {
+            let closure = self.0.take();
+            // If no thread can start, the closure is dropped here.
+            let _ = threads::spawn("peer-ready", move || drop(closure));
+        }
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Check {
+    /// A panic ends the start, so no code sees what it has left behind.
+    closure: Arc<AssertUnwindSafe<Closure>>,
+    written_at: &'static Location<'static>,
+    /// The address of the peer, which the closure receives.
+    pub(crate) ip: IpAddr,
+    pub(crate) needs_ip: bool,
+}
+
+impl Check {
+    #[track_caller]
+    pub(super) fn new<L: Look>(needs_ip: bool, check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
+        let check = Arc::new(check);
+        let call = move |ip| -> Call {
+            let check = Arc::clone(&check);
+            Box::pin(async move { check(ip).await.found().map(drop) })
+        };
+        let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
+        Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }
+    }
+
+    /// Runs code of the user: never poll it on the I/O thread.
+    pub(crate) async fn call(&self) -> Result<(), String> {
+        let Closure(Some(closure)) = &**self.closure else { return Err("it was dropped".to_owned()) };
+        closure(self.ip).await
+    }
+}
+
+/// A check equals its clones.
+impl PartialEq for Check {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.closure, &other.closure)
+    }
+}
+
+impl Eq for Check {}
+
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the closure at {}:{}", self.written_at.file(), self.written_at.line())
+    }
+}
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

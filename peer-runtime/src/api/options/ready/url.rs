@@ -1,0 +1,172 @@
+//! The URL of `Ready::Http`, as people type it.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+
+/// The ASCII characters that a request line cannot contain.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>');
+
+const DEFAULT_PORT: u16 = 80;
+
+const FORM: &str = "write a URL such as \"http://127.0.0.1:8080/health\"";
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Url {
+    /// As it was typed, without a user and a password.
+    shown: String,
+    /// The error says what is wrong with the URL.
+    pub(crate) request: Result<Request, &'static str>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub(crate) server: Server,
+    pub(crate) port: u16,
+    /// All that is sent. It may contain a password.
+    pub(crate) text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Server {
+    /// 127.0.0.1 or `::1`.
+    Localhost,
+    Ip(IpAddr),
+    Name(String),
+}
+
+impl Server {
+    /// Whether it stands for the address of the peer, wherever that runs.
+    pub(crate) fn is_peer(&self) -> bool {
+        *self == Self::Localhost || *self == Self::Ip(Ipv4Addr::LOCALHOST.into())
+    }
+}
+
+impl Url {
+    pub(crate) fn new(text: &str) -> Self {
+        let text = text.trim();
+        let is_scheme = |scheme: &str| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'+');
+        let (scheme, rest) = text.split_once("://").filter(|(scheme, _)| is_scheme(scheme)).unwrap_or(("http", text));
+        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+        let (user, authority) = authority.rsplit_once('@').map_or((None, authority), |(user, rest)| (Some(user), rest));
+        let request = match &*scheme.to_ascii_lowercase() {
+            "http" => request(user, authority, path),
+            "https" => Err("`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS client"),
+            _ => Err("the scheme must be `http`"),
+        };
+        let shown = match rest.rsplit_once('@') {
+            // A password with a `/` makes the URL invalid, and is still a secret.
+            Some((_, after)) if request.is_err() => format!("{scheme}://***@{after}"),
+            _ if user.is_some() => format!("{scheme}://***@{authority}{path}"),
+            _ => text.to_owned(),
+        };
+        Self { shown, request }
+    }
+}
+
+fn request(user: Option<&str>, authority: &str, path: &str) -> Result<Request, &'static str> {
+    let (host, port) = match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
+        _ => (authority, None),
+    };
+    let server = server(host).filter(|_| !authority.is_empty()).ok_or(FORM)?;
+    let number = port.map_or(Some(DEFAULT_PORT), |port| port.parse().ok()).filter(|port| *port != 0);
+    let number = number.ok_or("the port must be a number from 1 to 65535")?;
+    let host = if host.is_empty() { "localhost" } else { host };
+    let port = port.map(|_| format!(":{number}")).unwrap_or_default();
+    let path = path.split('#').next().unwrap_or_default();
+    let root = if path.starts_with('/') { "" } else { "/" };
+    let path = utf8_percent_encode(path, ESCAPED);
+    let authorization = user.map(authorization).unwrap_or_default();
+    let text = format!(
+        "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n{authorization}\
+        Connection: close\r\n\r\n"
+    );
+    Ok(Request { server, port: number, text })
+}
+
+fn server(host: &str) -> Option<Server> {
+    if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
+        return Some(Server::Localhost);
+    }
+    // A server that listens on all addresses often prints the unspecified one as its URL.
+    if let Some(inner) = host.strip_prefix('[') {
+        let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
+        return Some(if ip.is_unspecified() { Server::Localhost } else { Server::Ip(ip.into()) });
+    }
+    if host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        let ip: Ipv4Addr = host.parse().ok()?;
+        return Some(Server::Ip(if ip.is_unspecified() { Ipv4Addr::LOCALHOST } else { ip }.into()));
+    }
+    let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    is_name.then(|| Server::Name(host.to_owned()))
+}
+
+/// The header for `user` or `user:password`.
+fn authorization(user: &str) -> String {
+    let mut pair: Vec<u8> = percent_decode_str(user).collect();
+    if !user.contains(':') {
+        pair.push(b':');
+    }
+    format!("Authorization: Basic {}\r\n", STANDARD.encode(pair))
+}
+
+impl fmt::Debug for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.shown.fmt(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_is_read_as_people_type_it() {
+        let (v4, v6) = (Server::Ip(Ipv4Addr::LOCALHOST.into()), Server::Ip(Ipv6Addr::LOCALHOST.into()));
+        for (url, server, port, path, host) in [
+            ("http://127.0.0.1:81/health", &v4, 81, "/health", "127.0.0.1:81"),
+            (" HTTP://LocalHost:81\n", &Server::Localhost, 81, "/", "LocalHost:81"),
+            ("localhost:81/a?next=http://b#top", &Server::Localhost, 81, "/a?next=http://b", "localhost:81"),
+            (":81/a b/ö%20\r\nX", &Server::Localhost, 81, "/a%20b/%C3%B6%20%0D%0AX", "localhost:81"),
+            ("0.0.0.0:81?full", &v4, 81, "/?full", "0.0.0.0:81"),
+            ("http://[::1]:81/", &v6, 81, "/", "[::1]:81"),
+            ("[::1]", &v6, 80, "/", "[::1]"),
+            ("http://db_1.test/@me", &Server::Name("db_1.test".to_owned()), 80, "/@me", "db_1.test"),
+        ] {
+            let request = Url::new(url).request.unwrap();
+            assert_eq!((&request.server, request.port), (server, port), "{url}");
+            assert!(request.text.starts_with(&format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n")), "{}", request.text);
+        }
+    }
+
+    #[test]
+    fn an_invalid_url_is_refused() {
+        for (url, problem) in [
+            ("HTTPS://localhost", "TLS"),
+            ("ws://localhost", "scheme"),
+            ("", FORM),
+            ("/health", FORM),
+            ("8080", FORM),
+            ("http://::1:80", FORM),
+            ("http://a b/", FORM),
+            ("http://localhost:{port}/", "port"),
+            ("http://localhost:0", "port"),
+            ("http://localhost:65536", "port"),
+            ("http:/localhost", "port"),
+        ] {
+            assert!(Url::new(url).request.err().unwrap().contains(problem), "{url}");
+        }
+    }
+
+    #[test]
+    fn a_password_is_sent_and_never_shown() {
+        let url = Url::new("http://me:p%40ss@localhost:81/a");
+        assert_eq!(format!("{url:?}"), r#""http://***@localhost:81/a""#);
+        assert!(url.request.unwrap().text.contains("Authorization: Basic bWU6cEBzcw==\r\n"));
+        assert_eq!(format!("{:?}", Url::new("http://me:p/ss@localhost")), r#""http://***@localhost""#);
+    }
+}

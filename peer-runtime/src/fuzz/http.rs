@@ -1,0 +1,33 @@
+//! The response to the request of `Ready::Http`, and its URL.
+
+use crate::api::options::Url;
+use crate::protocol::wire::http::{LIMIT, status};
+
+/// More bytes change neither a status nor a refusal. A URL results in one well-formed request, or is refused.
+pub fn http(input: &[u8]) -> bool {
+    if let Ok(request) = Url::new(&String::from_utf8_lossy(input)).request {
+        let mut headers = [httparse::EMPTY_HEADER; 5];
+        let parsed = httparse::Request::new(&mut headers).parse(request.text.as_bytes());
+        assert_eq!(parsed, Ok(httparse::Status::Complete(request.text.len())));
+    }
+    let whole = status(input);
+    match status(&input[..input.len() / 2]) {
+        Ok(None) => assert!(input.len() / 2 < LIMIT),
+        Ok(found) => assert_eq!(whole, Ok(found)),
+        Err(_) => assert!(whole.is_err()),
+    }
+    matches!(whole, Ok(Some(_)))
+}
+
+#[cfg(test)]
+pub(super) fn seeds() -> Vec<Vec<u8>> {
+    SEEDS.map(Vec::from).into()
+}
+
+#[cfg(test)]
+const SEEDS: [&str; 4] = [
+    "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok",
+    "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.0 503\n\n",
+    "-ERR unknown command 'GET'\r\n",
+    "http://me:p%40ss@[::1]:8080/a b?c#d",
+];

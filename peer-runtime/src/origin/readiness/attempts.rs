@@ -1,0 +1,275 @@
+//! The attempts to find out whether a condition holds that no event reports. The first one precedes the spawn.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, fs, io};
+
+use super::super::address;
+use super::file::Earlier;
+use super::look::{Interrupt, Look};
+use super::{check, http, port, probe, socket};
+use crate::api::options::{Check, Exec, ReadyCondition, Request, Server, StartOptions, WaitBoot, abstract_name};
+use crate::diag::error::Error;
+use crate::net;
+use crate::process::client::SpawnRequest;
+use crate::process::host::{self, HostConnection};
+use crate::process::launch;
+use crate::util::io_thread;
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::{Deadline, display};
+
+/// One run of a probe, one HTTP request, or the first call of a closure.
+const ATTEMPT: Duration = Duration::from_secs(5);
+/// Between two attempts that cost the program little.
+const SHORT_PAUSE: Duration = Duration::from_millis(10);
+/// Between two attempts that start a process, or that the program may log.
+const LONG_PAUSE: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(super) struct Attempts {
+    pub(super) condition: ReadyCondition,
+    options: Arc<StartOptions>,
+    /// The working directory of the program, on its host.
+    directory: Option<PathBuf>,
+    earlier: Option<Earlier>,
+    /// The time for the next call of a closure.
+    call_limit: Mutex<Duration>,
+    /// What to change if the program does not become ready.
+    advice: Mutex<Option<String>>,
+}
+
+impl Attempts {
+    pub(super) fn new(
+        options: &Arc<StartOptions>,
+        host: Option<&HostConnection>,
+        directory: Option<PathBuf>,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            condition: address::for_readiness(options, host)?,
+            options: Arc::clone(options),
+            directory,
+            earlier: None,
+            call_limit: Mutex::new(ATTEMPT),
+            advice: Mutex::default(),
+        })
+    }
+
+    /// Fails if the condition holds without the program. Call it before the spawn.
+    pub(super) async fn rule_out_earlier_server(
+        &mut self,
+        host: Option<&Arc<HostConnection>>,
+        interrupt: Interrupt<'_>,
+    ) -> Result<(), Error> {
+        let (options, from) = (&self.options, self.options.endpoint());
+        let refuse = |problem: String, hint: &str| {
+            Err(Error::option("ready", options.ready.clone().unwrap_or_default(), problem).hint(hint))
+        };
+        let taken = |at: &dyn fmt::Debug, other: &str| {
+            let hint = format!("stop that process, or give the program {other}");
+            refuse(format!("another process already listens on {at:?}"), &hint)
+        };
+        let limit = if let WaitBoot::For(boot) = options.wait_boot { boot.min(ATTEMPT) } else { ATTEMPT };
+        let look = match &self.condition {
+            ReadyCondition::Spawned | ReadyCondition::Line(_) => return Ok(()),
+            ReadyCondition::Tcp(at) => {
+                return port::connect(from, *at).await.map_or(Ok(()), |_| taken(at, "a free port"));
+            }
+            // Whatever its status is now, it may be the awaited one later.
+            ReadyCondition::Http(url, _) => {
+                let Ok(request) = &url.request else { return Ok(()) };
+                let connected = io_thread::within(Deadline::after(ATTEMPT), http::connect(from, request)).await;
+                return connected.and_then(Result::ok).map_or(Ok(()), |(at, _)| taken(&at, "a free port"));
+            }
+            ReadyCondition::Unix(path) if socket::connect(&self.socket_path(path)).is_ok() => {
+                return taken(&self.socket_path(path), "another path");
+            }
+            ReadyCondition::Unix(path) | ReadyCondition::File(path) => {
+                self.earlier = Earlier::at(&self.resolve(path)).await;
+                return Ok(());
+            }
+            ReadyCondition::Probe(command) => {
+                let spawned = match (self.probe_request(command).await, host) {
+                    // The peer's directory does not exist there yet.
+                    (Ok(request), Some(host)) => host.spawn(request, None, options.own_dir).await,
+                    (Ok(request), None) => host::spawn_beside(options, request).await,
+                    (Err(error), _) => Err(error),
+                };
+                match probe::run(command, spawned, limit, interrupt).await {
+                    // The program may create the probe.
+                    Look::Never { .. } => return Ok(()),
+                    look => look,
+                }
+            }
+            ReadyCondition::Check(check) => {
+                interrupted(interrupt, async { check::call(check, limit).await.unwrap_or(Look::Ended) }).await
+            }
+        };
+        match look {
+            Look::Ready => refuse(
+                "it succeeds before the program has started, so it may reach an earlier server".to_owned(),
+                "stop that server, or give the program a free port; `ready` must fail without the program",
+            ),
+            Look::Never { problem, hint } => refuse(problem, hint),
+            Look::NotYet(_) | Look::Ended => Ok(()),
+        }
+    }
+
+    pub(super) async fn look(&self, interrupt: Interrupt<'_>) -> Look {
+        match &self.condition {
+            ReadyCondition::Spawned | ReadyCondition::Line(_) => Look::Ended,
+            ReadyCondition::Tcp(at) => interrupted(interrupt, self.look_at_port(*at)).await,
+            ReadyCondition::Http(url, status) => match &url.request {
+                Ok(request) => interrupted(interrupt, self.look_at_url(request, *status)).await,
+                // `verify` has refused it.
+                Err(_) => Look::Ended,
+            },
+            ReadyCondition::File(path) => self.look_at_file(&self.resolve(path), false),
+            ReadyCondition::Unix(path) if abstract_name(path).is_some() => accepted(socket::connect(path)),
+            ReadyCondition::Unix(path) => self.look_at_file(&self.resolve(path), true),
+            ReadyCondition::Check(check) => interrupted(interrupt, self.call(check)).await,
+            ReadyCondition::Probe(command) => {
+                let spawned = async { host::spawn_beside(&self.options, self.probe_request(command).await?).await };
+                probe::run(command, spawned.await, ATTEMPT, interrupt).await
+            }
+        }
+    }
+
+    /// The time until the next attempt, if the program has been starting for `elapsed`.
+    pub(super) fn pause(&self, elapsed: Duration) -> Duration {
+        match self.condition {
+            ReadyCondition::Probe(_) => LONG_PAUSE,
+            ReadyCondition::Http(..) | ReadyCondition::Check(_) => (elapsed / 4).clamp(SHORT_PAUSE, LONG_PAUSE),
+            _ => SHORT_PAUSE,
+        }
+    }
+
+    pub(super) fn advice(&self) -> Option<String> {
+        self.advice.lock().clone()
+    }
+
+    async fn look_at_port(&self, at: SocketAddr) -> Look {
+        let Err(error) = port::connect(self.options.endpoint(), at).await else { return Look::Ready };
+        self.find_listener(at, &format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", at.port())).await;
+        accepted(Err(error))
+    }
+
+    async fn look_at_url(&self, request: &Request, awaited: Option<u16>) -> Look {
+        let stream = match http::connect(self.options.endpoint(), request).await {
+            Ok((_, stream)) => stream,
+            Err(error) => {
+                if let Server::Ip(ip) = request.server {
+                    self.find_listener((ip, request.port).into(), "`localhost` in the URL").await;
+                }
+                return accepted(Err(error));
+            }
+        };
+        *self.advice.lock() = None;
+        match io_thread::within(Deadline::after(ATTEMPT), http::get(stream, request)).await {
+            Some(Ok(status)) if awaited.map_or(status.code / 100 == 2, |code| code == status.code) => Look::Ready,
+            Some(Ok(status)) => {
+                // A server that is still starting answers 5xx.
+                *self.advice.lock() = (200..500).contains(&status.code).then(|| {
+                    format!(
+                        "correct the URL; if this status means ready, write `Ready::HttpStatus(url, {})`",
+                        status.code
+                    )
+                });
+                Look::NotYet(format!("the last status: {status}"))
+            }
+            Some(Err(error)) => Look::NotYet(format!("the last request: {error}")),
+            None => Look::NotYet(format!("the last request: no response within {}", display(ATTEMPT))),
+        }
+    }
+
+    /// Notes a listener near `at`: on `::1`, where a server that binds `localhost` often is, or on a loopback address
+    /// that nothing else in a network reaches.
+    async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
+        let (from, port) = (self.options.endpoint(), at.port());
+        let (other, advice) = match from {
+            _ if self.advice().is_some() => return,
+            Some(_) => (
+                (Ipv4Addr::LOCALHOST, port).into(),
+                format!("it listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"),
+            ),
+            None if at.ip() == Ipv4Addr::LOCALHOST => {
+                ((Ipv6Addr::LOCALHOST, port).into(), format!("[::1]:{port} has a listener: write {for_ipv6}"))
+            }
+            None => return,
+        };
+        if port::connect(from, other).await.is_ok() {
+            *self.advice.lock() = Some(advice);
+        }
+    }
+
+    fn look_at_file(&self, path: &Path, needs_socket: bool) -> Look {
+        let found = match fs::metadata(path) {
+            Ok(found) => found,
+            Err(error) => return Look::NotYet(error.to_string()),
+        };
+        if let Some(doubt) = self.earlier.as_ref().and_then(|earlier| earlier.doubt(path, &found)) {
+            return Look::NotYet(doubt);
+        }
+        match found.file_type().is_socket().then(|| socket::connect(path)) {
+            None if needs_socket => Look::NotYet("the file is not a socket".to_owned()),
+            // The socket may be for another user.
+            Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => Look::Ready,
+            connected => connected.map_or(Look::Ready, accepted),
+        }
+    }
+
+    async fn call(&self, check: &Check) -> Look {
+        let limit = *self.call_limit.lock();
+        check::call(check, limit).await.unwrap_or_else(|| {
+            // A slow closure gets enough time at last, and one that blocks for ever costs few threads.
+            *self.call_limit.lock() = limit.saturating_mul(2);
+            Look::NotYet(format!("its last call: still running after {}: cancelled", display(limit)))
+        })
+    }
+
+    async fn probe_request(&self, command: &Exec) -> io::Result<SpawnRequest> {
+        let current_dir = self.directory.clone();
+        let mut request = SpawnRequest { current_dir, ..launch::beside(command, &self.options) };
+        net::enter(&self.options, &mut request).await.map_err(io::Error::other)?;
+        Ok(request)
+    }
+
+    /// Resolves a path from the working directory of the program.
+    fn resolve(&self, path: &Path) -> PathBuf {
+        self.directory.as_deref().unwrap_or(Path::new(".")).join(path)
+    }
+
+    fn socket_path(&self, path: &Path) -> PathBuf {
+        if abstract_name(path).is_some() { path.to_owned() } else { self.resolve(path) }
+    }
+}
+
+async fn interrupted(interrupt: Interrupt<'_>, look: impl Future<Output = Look>) -> Look {
+    tokio::select! {
+        () = interrupt => Look::Ended,
+        look = look => look,
+    }
+}
+
+fn accepted(connected: Result<(), impl fmt::Display>) -> Look {
+    connected.map_or_else(|error| Look::NotYet(format!("the last attempt to connect: {error}")), |()| Look::Ready)
+}
+
+/// Shows what the start waits for.
+impl fmt::Display for Attempts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.condition {
+            ReadyCondition::Spawned => f.write_str("its process"),
+            ReadyCondition::Line(text) => write!(f, "a line that contains {text:?}"),
+            ReadyCondition::Tcp(at) => write!(f, "a listener on {at}"),
+            ReadyCondition::File(path) => write!(f, "the file {path:?}"),
+            ReadyCondition::Probe(command) => write!(f, "exit status 0 of the probe {command}"),
+            ReadyCondition::Unix(path) => write!(f, "a listener on the Unix socket {path:?}"),
+            ReadyCondition::Http(url, None) => write!(f, "a status from 200 to 299 of {url:?}"),
+            ReadyCondition::Http(url, Some(status)) => write!(f, "the status {status} of {url:?}"),
+            ReadyCondition::Check(check) => write!(f, "success of {check}"),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! One call of the closure that says whether a program is ready.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
+
+use super::look::Look;
+use crate::api::options::Check;
+use crate::diag::panic;
+use crate::util::timeouts::Deadline;
+use crate::util::{io_thread, threads, truncate};
+
+const THREAD: &str = "peer-ready";
+
+/// The threads for the I/O, the timers and the spawned tasks of all closures.
+const WORKERS: usize = 2;
+
+/// How many bytes of the closure's error a report shows.
+const QUOTED: usize = 2000;
+
+/// It outlives the calls, since a closure may leave connections in a pool that the test uses later.
+fn runtime() -> &'static Runtime {
+    static RUNTIME: OnceLock<Runtime> = OnceLock::new();
+    RUNTIME.get_or_init(|| {
+        let built = Builder::new_multi_thread().worker_threads(WORKERS).thread_name(THREAD).enable_all().build();
+        built.unwrap_or_else(|error| panic!("peer: the runtime of `Ready::Check` cannot start: {error}"))
+    })
+}
+
+/// Calls the closure on a thread of its own, which it may block. Returns `None` after `limit`. Then, or when this future
+/// is dropped, the call is cancelled at its next `await`.
+pub(super) async fn call(check: &Check, limit: Duration) -> Option<Look> {
+    let ((mut done, result), check) = (oneshot::channel(), check.clone());
+    let spawned = threads::spawn_for_calls(THREAD, move || {
+        let call = async {
+            tokio::select! {
+                biased;
+                () = done.closed() => Look::Ended,
+                found = check.call() => match found {
+                    Ok(()) => Look::Ready,
+                    Err(last) => Look::NotYet(format!("its last result: {}", truncate::start(&last, QUOTED))),
+                },
+            }
+        };
+        let look = catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| Look::Never {
+            problem: format!("{check} panicked: {}", panic::caught(payload).message()),
+            hint: "return `false`, `None` or an `Err` while the program is not ready",
+        });
+        // Fails if the call was cancelled.
+        let _ = done.send(look);
+    });
+    if let Err(error) = spawned {
+        return Some(Look::NotYet(format!("cannot start a thread for it: {error}")));
+    }
+    io_thread::within(Deadline::after(limit), result).await?.ok()
+}

@@ -1,0 +1,86 @@
+//! One HTTP request, whose status shows whether a program is ready.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
+
+use socket2::SockRef;
+use tokio::net::TcpStream;
+
+use super::port;
+use crate::api::options::{Endpoint, Request, Server};
+use crate::protocol::wire::http::{self, Status};
+use crate::util::io_thread;
+use crate::util::timeouts::{ANSWER, Deadline};
+
+/// Connects to the first address of the server that has a listener. The error says what happened instead.
+pub(super) async fn connect(from: Option<Endpoint>, request: &Request) -> Result<(SocketAddr, TcpStream), String> {
+    let addresses: Vec<SocketAddr> = match &request.server {
+        Server::Localhost => {
+            vec![(Ipv4Addr::LOCALHOST, request.port).into(), (Ipv6Addr::LOCALHOST, request.port).into()]
+        }
+        Server::Ip(ip) => vec![(*ip, request.port).into()],
+        Server::Name(name) => {
+            let found = tokio::net::lookup_host((&**name, request.port)).await;
+            found.map_err(|error| format!("cannot resolve `{name}`: {error}"))?.collect()
+        }
+    };
+    let mut first_error = None;
+    for at in addresses {
+        match port::connect(from, at).await {
+            Ok(stream) => return Ok((at, stream)),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| "its host has no address".to_owned()))
+}
+
+/// Sends the request, and reads the status of the response.
+pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Status, String> {
+    write(&stream, request.text.as_bytes()).await.map_err(|error| error.to_string())?;
+    let mut received = Vec::new();
+    let status = loop {
+        if read(&stream, &mut received).await.map_err(|error| error.to_string())? == 0 {
+            // No more bytes can complete the line.
+            let status = if received.is_empty() { None } else { http::status(&[&received[..], b"\n"].concat())? };
+            break status.ok_or("the server closed the connection without a status")?;
+        }
+        if let Some(status) = http::status(&received)? {
+            break status;
+        }
+    };
+    io_thread::spawn(async move { drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await) });
+    Ok(status)
+}
+
+/// Reads the rest of the response. Closing the connection before would reset it, which many servers log as an error.
+async fn drain(stream: &TcpStream) -> io::Result<()> {
+    SockRef::from(stream).shutdown(Shutdown::Write)?;
+    while read(stream, &mut Vec::new()).await? > 0 {
+        // An endless response must not keep the I/O thread busy.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        stream.writable().await?;
+        match stream.try_write(bytes) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            written => bytes = &bytes[written?..],
+        }
+    }
+    Ok(())
+}
+
+/// Appends to `received`, and returns the number of new bytes: 0 at the end.
+async fn read(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
+    loop {
+        stream.readable().await?;
+        let mut buffer = [0; 8 << 10];
+        match stream.try_read(&mut buffer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            read => return read.inspect(|bytes| received.extend_from_slice(&buffer[..*bytes])),
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! A Unix socket whose listener shows that a program is ready.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::Path;
+
+use rustix::io::Errno;
+use socket2::{Domain, SockAddr, Socket, Type};
+
+use crate::api::options::abstract_name;
+use crate::os::ShortPath;
+
+/// Connects, and closes the connection. It never waits.
+pub(super) fn connect(path: &Path) -> io::Result<()> {
+    if let Some(name) = abstract_name(path) {
+        let mut address = OsString::from("\0");
+        address.push(name);
+        return connect_to(&SockAddr::unix(address)?);
+    }
+    match SockAddr::unix(path) {
+        Ok(address) => connect_to(&address),
+        // An address has room for about 100 bytes. The server may have bound a relative path.
+        Err(_) => {
+            let short = ShortPath::to(path)?;
+            connect_to(&SockAddr::unix(short.path())?)
+        }
+    }
+}
+
+fn connect_to(address: &SockAddr) -> io::Result<()> {
+    let is_other_type = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::PROTOTYPE);
+    let connect = |kind| {
+        let socket = Socket::new(Domain::UNIX, kind, None)?;
+        socket.set_nonblocking(true)?;
+        match socket.connect(address) {
+            // The queue of the listener is full.
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+            connected => connected,
+        }
+    };
+    let mut connected = connect(Type::STREAM);
+    for kind in [Type::DGRAM, Type::SEQPACKET] {
+        if connected.as_ref().is_err_and(is_other_type) {
+            connected = connect(kind);
+        }
+    }
+    connected
+}

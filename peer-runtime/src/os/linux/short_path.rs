@@ -1,0 +1,20 @@
+//! A short path to a file, for the address of a Unix socket.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+
+/// Leads to a file until it is dropped.
+pub(crate) struct ShortPath(OwnedFd);
+
+impl ShortPath {
+    pub(crate) fn to(file: &Path) -> io::Result<Self> {
+        Ok(Self(rustix::fs::open(file, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?))
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
+    }
+}

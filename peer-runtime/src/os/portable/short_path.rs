@@ -1,0 +1,28 @@
+//! A short path to a file: a symbolic link in `/tmp`.
+
+use std::path::{self, Path, PathBuf};
+use std::{fs, io};
+
+use crate::util::name;
+
+pub(crate) struct ShortPath(PathBuf);
+
+impl ShortPath {
+    pub(crate) fn to(file: &Path) -> io::Result<Self> {
+        // `TMPDIR` may be long.
+        let link = Path::new("/tmp").join(name::random_name(Some("peer-socket")));
+        std::os::unix::fs::symlink(path::absolute(file)?, &link)?;
+        Ok(Self(link))
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        self.0.clone()
+    }
+}
+
+impl Drop for ShortPath {
+    fn drop(&mut self) {
+        // Fails if another process has removed it.
+        let _ = fs::remove_file(&self.0);
+    }
+}
