@@ -55,23 +55,57 @@ impl Parser {
 
 fn step(words: &[&str], wait: Duration) -> Result<Step, String> {
     let name = words.first().map(|name| name.replace('-', "_")).unwrap_or_default();
-    let (action, rest) = match (&*name, words) {
-        ("kill", [_, rest @ ..]) => (Action::Kill, rest),
-        ("pause", [_, rest @ ..]) => (Action::Pause, rest),
-        ("power_off", [_, rest @ ..]) => (Action::PowerOff, rest),
-        ("isolate", [_, rest @ ..]) => (Action::Isolate, rest),
-        ("partition", [_, rest @ ..]) => (Action::Partition, rest),
-        ("mute", [_, rest @ ..]) => (Action::Mute, rest),
-        ("delay_syncs", [_, delay, rest @ ..]) => (Action::DelaySyncs(time(delay)?), rest),
-        ("delay", [_, delay, rest @ ..]) => (Action::Delay(time(delay)?), rest),
-        ("loss", [_, lost, rest @ ..]) => (Action::Loss(share(lost)?), rest),
+    let end = words.iter().position(|word| *word == "for");
+    let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
+    let action = match &*name {
+        "kill" => Action::Kill,
+        "pause" => Action::Pause,
+        "power_off" => Action::PowerOff,
+        "isolate" => Action::Isolate,
+        "partition" => Action::Partition,
+        "mute" => Action::Mute,
+        "delay_syncs" => Action::DelaySyncs(take_time(&mut rest)?),
+        "delay" => Action::Delay(take_time(&mut rest)?),
+        "loss" => Action::Loss(take_share(&mut rest)?),
         _ => {
             let all = "wait, kill, pause, power_off, delay_syncs TIME, isolate, partition, mute, delay TIME, loss SHARE or end";
             return Err(format!("a line begins with {all}"));
         }
     };
-    let at = rest.iter().position(|word| *word == "for").ok_or("a fault ends with its duration, such as `for 2s`")?;
-    Ok(Step { wait, action, target: target(&rest[..at])?, lasting: time(&rest[at + 1..].join(" "))? })
+    let end = end.ok_or("a fault ends with its duration, such as `for 2s`")?;
+    Ok(Step { wait, action, target: target(rest)?, lasting: time(&words[end + 1..].join(" "))? })
+}
+
+/// Takes a time from the start of `words`. It may have several parts, and a space before each unit.
+fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
+    let is_part = |part: &[&str]| {
+        let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
+        is_whole && part[part.len() - 1].ends_with(char::is_alphabetic) && duration(&part.join(" ")).is_some()
+    };
+    let mut taken = 0;
+    while let Some(part) = [1, 2].into_iter().find_map(|count| words.get(taken..taken + count).filter(|it| is_part(it)))
+    {
+        taken += part.len();
+    }
+    let (text, rest) = words.split_at(taken.max(1).min(words.len()));
+    *words = rest;
+    time(&text.join(" "))
+}
+
+/// Takes a share from the start of `words`. It may have a space before `%`.
+fn take_share(words: &mut &[&str]) -> Result<f64, String> {
+    let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
+    *words = rest;
+    share(&text.concat())
+}
+
+/// The error for `text`, which breaks a rule.
+fn broken(rule: &str, text: &str) -> String {
+    if text.is_empty() {
+        format!("{rule}; it is missing")
+    } else {
+        format!("{rule}, not `{}`", truncate::start(text, QUOTED))
+    }
 }
 
 fn target(words: &[&str]) -> Result<Target, String> {
@@ -83,7 +117,7 @@ fn target(words: &[&str]) -> Result<Target, String> {
             let ranks: Option<Vec<usize>> = ranks.map(|rank| rank.parse().ok()).collect();
             let mut ranks = ranks
                 .filter(|ranks| !ranks.is_empty())
-                .ok_or("the target must be `all`, a role, or ranks such as `0,2`")?;
+                .ok_or_else(|| broken("the target must be `all`, a role, or ranks such as `0,2`", &words.join(" ")))?;
             ranks.sort_unstable();
             ranks.dedup();
             Ok(Target::Ranks(ranks))
@@ -92,8 +126,12 @@ fn target(words: &[&str]) -> Result<Target, String> {
 }
 
 fn time(text: &str) -> Result<Duration, String> {
-    let time = humantime::parse_duration(&text.replace('µ', "u"));
-    limited(time.map_err(|_| "a time is a number with a unit, such as `500ms` or `1.5s`")?)
+    limited(duration(text).ok_or_else(|| broken("a time is a number with a unit, such as `500ms` or `1.5s`", text))?)
+}
+
+fn duration(text: &str) -> Option<Duration> {
+    // The micro sign, and the Greek letter.
+    humantime::parse_duration(&text.replace(['\u{b5}', '\u{3bc}'], "u")).ok()
 }
 
 fn limited(time: Duration) -> Result<Duration, String> {
@@ -103,7 +141,7 @@ fn limited(time: Duration) -> Result<Duration, String> {
 fn share(text: &str) -> Result<f64, String> {
     let (number, whole) = text.strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
     let share = number.parse().ok().map(|number: f64| number / whole).filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| "a share is between 0 and 1, such as `0.1` or `10%`".to_owned())
+    share.ok_or_else(|| broken("a share is between 0 and 1, such as `0.1` or `10%`", text))
 }
 
 /// Every kind of line of version 1. Later releases must read it.
@@ -132,6 +170,44 @@ mod tests {
             PINNED.to_ascii_uppercase(),
         ] {
             assert_eq!(read(&text).as_deref(), Ok(PINNED), "{text}");
+        }
+    }
+
+    fn read_line(line: &str) -> Result<String, String> {
+        read(&format!("peer schedule 1\n{line}\nend"))
+    }
+
+    #[test]
+    fn a_space_may_precede_each_unit() {
+        for (typed, meant) in [
+            ("loss 10 % 0 for 2 s", "loss 0.1 0 for 2s"),
+            ("loss 0.5 % 0, 2 for 1.5 s", "loss 0.005 0,2 for 1500ms"),
+            ("delay 50 ms 1 for 2s", "delay 50ms 1 for 2s"),
+            ("delay 0.5 seconds leader for 2s", "delay 500ms leader for 2s"),
+            ("delay 1 s 500 ms 0 2 for 2s", "delay 1500ms 0,2 for 2s"),
+            ("delay 1min 30 s all for 2s", "delay 90s all for 2s"),
+            ("delay_syncs 500 \u{3bc}s 1 for 2s", "delay_syncs 500us 1 for 2s"),
+            ("delay 50 ms ms for 2s", "delay 50ms ms for 2s"),
+            ("delay 0 0 for 2s", "delay 0ns 0 for 2s"),
+        ] {
+            assert_eq!(read_line(typed), Ok(read_line(meant).unwrap()), "{typed}");
+        }
+    }
+
+    #[test]
+    fn an_error_blames_the_wrong_word() {
+        for (line, rule, word) in [
+            ("loss 110 % 0 for 2s", "a share", "not `110%`"),
+            ("loss 0,5 % 0 for 2s", "a share", "not `0,5%`"),
+            ("loss 10 % for 2s", "the target", "it is missing"),
+            ("delay 50 1 for 2s", "a time", "not `50`"),
+            ("delay 50 mss 1 for 2s", "a time", "not `50`"),
+            ("delay 50 ms 1x for 2s", "the target", "not `1x`"),
+            ("delay for 2s", "a time", "it is missing"),
+            ("kill 0 for 2 sek", "a time", "not `2 sek`"),
+        ] {
+            let refused = read_line(line).unwrap_err();
+            assert!(refused.contains(&format!("`: {rule}")) && refused.ends_with(word), "{refused}");
         }
     }
 
