@@ -1,7 +1,7 @@
 //! PostgreSQL as a node: a real server of many processes, each in a session of its own.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -50,14 +50,7 @@ impl Cluster {
     }
 
     fn server(&self) -> StartOptions {
-        let port = self.port.to_string();
-        StartOptions::new()
-            .name(ct_peer_name!())
-            .program(as_user("postgres"))
-            .args(["-D", ".", "-p", &port, "-c", "unix_socket_directories=", "-c", "listen_addresses=127.0.0.1"])
-            .current_dir(self.data())
-            .ready(Ready::Probe((installed("pg_isready", PACKAGE), ["-h", "127.0.0.1", "-U", "postgres", "-p", &port])))
-            .shutdown(Shutdown::HaltWithin(Duration::from_secs(20)))
+        recipe(&self.data(), &self.port.to_string()).name(ct_peer_name!())
     }
 
     /// Starts a client that reads queries from its input, and prints only results.
@@ -144,5 +137,91 @@ async fn no_process_of_postgres_is_left_however_busy_it_is() -> peer::Result {
         assert!(!last_words(&server).await.contains("leaked"), "{}", last_words(&server).await);
         assert_eq!(cluster.processes(), <[String; 0]>::default());
     }
+    Ok(())
+}
+
+/// The probe of the book's recipe.
+const PROBE: &str =
+    r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' postmaster.pid); true"#;
+
+/// The options of the book's recipe.
+fn recipe(data: &Path, port: &str) -> StartOptions {
+    says(include_str!("../../docs/src/programs.md"), &[PROBE, "dynamic_shared_memory_type=mmap", "Signal::Int"]);
+    let programs = installed("pg_isready", PACKAGE);
+    StartOptions::new()
+        .program(as_user("postgres"))
+        .args(["-D", ".", "-p", port, "-h", "127.0.0.1", "-k", "", "-c", "dynamic_shared_memory_type=mmap"])
+        .env([("PATH", format!("{}:{}", programs.parent().unwrap().display(), variable("PATH")))])
+        .current_dir(data)
+        .ready(Ready::Probe(("sh", ["-c", PROBE, port])))
+        .shutdown(Shutdown::Signal(Signal::Int, DEADLINE))
+        .wait_boot(WaitBoot::For(peer::UNLIMITED))
+}
+
+/// The shared memory of a running server that can outlive it.
+struct SharedMemory {
+    segment: String,
+    files: Vec<String>,
+}
+
+impl SharedMemory {
+    fn of(cluster: &Cluster) -> Self {
+        let lock = std::fs::read_to_string(cluster.data().join("postmaster.pid")).unwrap();
+        let lines: Vec<_> = lock.lines().collect();
+        let maps = std::fs::read_to_string(format!("/proc/{}/maps", lines[0])).unwrap();
+        let files = maps.split_whitespace().filter(|word| word.starts_with("/dev/shm/")).map(str::to_owned).collect();
+        let memory = Self { segment: lines[6].split_whitespace().nth(1).unwrap().to_owned(), files };
+        assert!(memory.has_segment());
+        memory
+    }
+
+    fn has_segment(&self) -> bool {
+        let segments = std::fs::read_to_string("/proc/sysvipc/shm").unwrap();
+        segments.lines().any(|line| line.split_whitespace().nth(1) == Some(&self.segment))
+    }
+
+    fn is_gone(&self) -> bool {
+        !self.has_segment() && !self.files.iter().any(|file| Path::new(file).exists())
+    }
+}
+
+#[peer_test(timetrap = "off")]
+#[ignore = "run by `the_recipe_leaves_no_shared_memory`"]
+async fn driven_recipe() -> peer::Result {
+    let data = PathBuf::from(variable("PEER_TEST_DATA"));
+    peer::start_link(recipe(&data, &variable("PEER_TEST_PORT"))).await?;
+    std::fs::write(data.join("started"), "")?;
+    std::future::pending().await
+}
+
+// The client fails when its server ends.
+#[peer_test(timetrap = "180s", crashes = "ignore")]
+async fn the_recipe_leaves_no_shared_memory() -> peer::Result {
+    let cluster = Cluster::new().await?;
+    let (data, port) = (cluster.data(), cluster.port.to_string());
+    let server = peer::start_link(recipe(&data, &port)).await?;
+    let memory = SharedMemory::of(&cluster);
+    server.kill().await?;
+    assert!(memory.is_gone(), "after a kill");
+
+    server.restart().await?;
+    let (memory, client) = (SharedMemory::of(&cluster), cluster.client().await?);
+    client.input("SELECT 'connected';\n")?;
+    printed(&client, "connected").await;
+    server.stop().await?;
+    says(last_words(&server).await, &["database system is shut down"]);
+    assert!(memory.is_gone(), "after a stop");
+
+    let origin = ct_peer!({
+        program: std::env::current_exe()?,
+        args: ["--ignored", "--exact", "postgres::driven_recipe"],
+        env: [("PEER_TEST_DATA", data.to_str().unwrap()), ("PEER_TEST_PORT", &port)],
+        ready: Ready::File(data.join("started")),
+        wait_boot: WaitBoot::For(peer::UNLIMITED),
+    })
+    .await?;
+    let memory = SharedMemory::of(&cluster);
+    origin.kill().await?;
+    assert!(memory.is_gone(), "after SIGKILL of the test executable");
     Ok(())
 }
