@@ -87,6 +87,8 @@ install_programs() {
     command -v tshark >/dev/null || missing+=(tshark)
     [ -x /usr/bin/etcd ] || missing+=(etcd-server)
     command -v gdb >/dev/null || missing+=(gdb)
+    command -v strace >/dev/null || missing+=(strace)
+    command -v valgrind >/dev/null || missing+=(valgrind)
     command -v xmllint >/dev/null || missing+=(libxml2-utils)
     command -v git >/dev/null || missing+=(git)
     command -v ip >/dev/null || missing+=(iproute2)

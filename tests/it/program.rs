@@ -9,6 +9,7 @@ mod http;
 mod options;
 mod ready;
 mod socket;
+mod spawn;
 mod talk;
 
 use std::time::Duration;

@@ -12,6 +12,7 @@ mod postgres;
 mod redis;
 mod releases;
 mod schema;
+mod tools;
 
 /// Removes the limit for the boot of a server.
 fn patient(options: peer::StartOptions) -> peer::StartOptions {

@@ -14,10 +14,12 @@ mod boot_failure;
 #[cfg_attr(not(feature = "erlang"), path = "error/exception/none.rs")]
 mod exception;
 mod host_failure;
+mod spawn_problem;
 
-pub(crate) use boot_failure::{BootFailure, BootPhase, SpawnProblem};
+pub(crate) use boot_failure::{BootFailure, BootPhase};
 pub use exception::{Class, Exception};
 pub(crate) use host_failure::{HostFailure, HostProblem};
+pub(crate) use spawn_problem::{SpawnProblem, shortage};
 
 /// The error of every operation of this crate.
 ///

@@ -14,6 +14,7 @@ mod signals;
 mod start;
 #[cfg(feature = "harness")]
 mod terminate;
+pub(crate) mod valgrind;
 mod waker;
 
 pub(crate) use addresses::{addresses, interfaces};
@@ -21,6 +22,7 @@ pub(crate) use build_id::build_id;
 pub(crate) use children::{Exit, Intercept, SpawnPlan, Step, next_ended};
 pub(crate) use descriptors::{SEND_QUIETLY, be_writable_when_sent, watch};
 pub(crate) use exit::{at_exit, exit_now};
+pub(super) use signals::reset_signals;
 pub(crate) use signals::{dumps_core, handles, ignore_sigpipe, is_trap, signal_name};
 pub(crate) use start::{Constructor, Start, before_main, remove_variable, set_variable};
 #[cfg(feature = "harness")]

@@ -65,14 +65,18 @@ pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
 }
 
 async fn spawn_as(request: SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
+    request::again_while_busy(|| spawn_once(&request, name, role)).await
+}
+
+async fn spawn_once(request: &SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
     // It is never closed.
     let _permit = REQUESTS.acquire().await.map_err(io::Error::other)?;
     let keeper = Keeper::current()?;
-    match spawn_by(&keeper, &request, name, role).await {
+    match spawn_by(&keeper, request, name, role).await {
         // The keeper died during the request, and all its children with it: tries again with a new keeper.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe || keeper.is_lost() => {
             keeper.until_lost().await;
-            spawn_by(&Keeper::current()?, &request, name, role).await
+            spawn_by(&Keeper::current()?, request, name, role).await
         }
         spawned => spawned,
     }

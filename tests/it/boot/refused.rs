@@ -30,10 +30,10 @@ async fn a_file_that_is_not_executable(nodes: Nodes) {
     let folder = Folder::new();
     let program = folder.path("mydb");
     std::fs::write(&program, "not executable").unwrap();
-    for program in [program, folder.path("")] {
+    for (program, hint) in [(program, "chmod +x"), (folder.path(""), "is a directory")] {
         let error = refused(ct_peer!({ exec: &program })).await;
         assert!(error.is_boot_failed());
-        says(&error, &[&program.display().to_string(), "Permission denied", "chmod +x"]);
+        says(&error, &[&program.display().to_string(), "Permission denied", hint]);
     }
     goes_on(&nodes[0]).await;
 }

@@ -1,15 +1,11 @@
 //! Why a peer did not start. It becomes text only when it is displayed.
 
 use std::fmt;
-use std::io;
-use std::path::Path;
 use std::time::Duration;
 
-use rustix::io::Errno;
-
 use super::host_failure::HostFailure;
+use super::spawn_problem::SpawnProblem;
 use crate::diag::reason::Reason;
-use crate::util::cargo;
 use crate::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -29,14 +25,6 @@ pub(crate) enum BootFailure {
         /// A note, if the executable is older than its sources.
         outdated: Option<String>,
     },
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum SpawnProblem {
-    /// The origin could not listen for the peer: it had too few descriptors.
-    Listen(String),
-    /// The program could not be executed. `option` is the start option that names it.
-    Execute { option: &'static str, program: String, kind: io::ErrorKind, errno: Option<i32>, error: String },
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -62,60 +50,6 @@ pub(crate) enum BootPhase {
     Joining,
 }
 
-impl SpawnProblem {
-    pub(crate) fn execute(option: &'static str, program: String, error: &io::Error) -> Self {
-        let (kind, errno) = (error.kind(), error.raw_os_error());
-        Self::Execute { option, program, kind, errno, error: error.to_string() }
-    }
-
-    fn hint(&self) -> String {
-        self.known_hint().unwrap_or_else(|| {
-            "raise the limit on open files (`ulimit -n`) or processes (`ulimit -u`), or run fewer nodes at once \
-            (`PEER_JOBS=N`)"
-                .to_owned()
-        })
-    }
-
-    fn known_hint(&self) -> Option<String> {
-        use io::ErrorKind::{ArgumentListTooLong, NotADirectory, NotConnected, NotFound, PermissionDenied, TimedOut};
-        let Self::Execute { option, program, kind, errno, .. } = self else { return None };
-        let is_program = *option == "program";
-        if *kind == NotFound
-            && let Some(command) = cargo::build_command(Path::new(program))
-        {
-            return Some(format!("cargo does not build the programs of other packages: run `{command}`"));
-        }
-        Some(match kind {
-            io::ErrorKind::ResourceBusy if errno.is_none() => {
-                "disks need Linux 5.14 on x86_64 or aarch64, and no other seccomp listener above the test; WSL2 has one with \
-                 `networkingMode=mirrored`".to_owned()
-            }
-            NotFound if Path::new(program).exists() => {
-                format!("`{program}` exists, but the interpreter in its `#!` line or its dynamic linker does not")
-            }
-            NotFound if is_program && program.contains(' ') => {
-                "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \"7000\"]`".to_owned()
-            }
-            NotFound if *option == "erlang" => {
-                "install Erlang (`apt-get install erlang-base`), or set its directory with `Erlang::install`".to_owned()
-            }
-            NotFound if is_program => "install the program, or set `program` to its path".to_owned(),
-            NotFound => "set `exec` to the path of the program; for a program of this package, write \
-                `exec: env!(\"CARGO_BIN_EXE_name\")`"
-                .to_owned(),
-            NotConnected => "`peer` needs a helper process, the keeper: mount `/proc`, or raise `ulimit -u`".to_owned(),
-            TimedOut => "send SIGCONT to the keeper, or kill it: the next peer starts a new one".to_owned(),
-            NotADirectory => "check the option `current_dir`".to_owned(),
-            PermissionDenied => format!("make the program executable: `chmod +x {program}`"),
-            ArgumentListTooLong => "shorten `args` or `env`: the operating system limits their total size".to_owned(),
-            _ if *errno == Some(Errno::NOEXEC.raw_os_error()) => {
-                format!("`{program}` is not a program for this machine; if it is a script, add a `#!` line")
-            }
-            _ => return None,
-        })
-    }
-}
-
 impl BootFailure {
     pub(crate) fn reason(&self) -> Option<&Reason> {
         match self {
@@ -127,11 +61,7 @@ impl BootFailure {
     /// Whether the same start may work a moment later.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
-            // The keeper was gone or did not answer. A problem without a known hint means that the machine had no room.
-            Self::Spawn(SpawnProblem::Execute {
-                kind: io::ErrorKind::NotConnected | io::ErrorKind::TimedOut, ..
-            }) => true,
-            Self::Spawn(problem) => problem.known_hint().is_none(),
+            Self::Spawn(problem) => problem.is_infrastructure(),
             Self::Host(failure) => failure.is_infrastructure(),
             // An executable that did not call `enter` will not call it next time.
             Self::Down { phase: BootPhase::Hello { has_exec: true }, reason: Reason::BootTimeout, .. } => false,
@@ -143,12 +73,15 @@ impl BootFailure {
 
     pub(crate) fn hint(&self) -> Option<String> {
         let (phase, reason) = match self {
-            Self::Spawn(problem) => return Some(problem.hint()),
+            Self::Spawn(problem) => return problem.hint(),
             Self::Host(failure) => return failure.hint(),
+            // The test has ended the boot itself.
+            Self::Down { by_kill: true, .. } | Self::Down { reason: Reason::ScopeEnded, .. } => return None,
             Self::Down { phase, reason, .. } => (phase, reason),
         };
         let hint = match (phase, reason) {
             (BootPhase::Ready { problem: Some(_), advice, .. }, _) => advice.as_ref()?,
+            (_, Reason::Stopped) => return None,
             (BootPhase::Ready { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }

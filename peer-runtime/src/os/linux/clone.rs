@@ -116,10 +116,8 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
         libc::setrlimit(libc::RLIMIT_LOCKS, &raw const limit);
         // Lowering the priority needs no permission.
         libc::setpriority(libc::PRIO_PROCESS, 0, plan.nice);
-        // Resets the signals that a parent ignored, as `nohup` does: they would stay ignored. The C library refuses its
-        // own signals.
-        for signal in 1..=libc::SIGRTMAX() {
-            libc::signal(signal, libc::SIG_DFL);
+        if let Some(mask) = plan.umask {
+            libc::umask(mask);
         }
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);

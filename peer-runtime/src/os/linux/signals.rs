@@ -3,7 +3,8 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-use crate::os::Start;
+use crate::os::processes;
+use crate::os::unix::{Start, reset_signals};
 
 /// A descriptor that is readable when a child has ended. It proves that this process has one thread, and blocks all
 /// signals.
@@ -16,7 +17,7 @@ impl AsFd for SignalFd {
     }
 }
 
-/// Blocks every signal. Call it only before main, when there is one thread, and in a process that starts no other.
+/// Blocks every signal, and resets its action. Call it only before main, when there is one thread, and in a process that starts no other.
 pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     // SAFETY: `sigfillset` and `sigemptyset` initialise the sets; the descriptor is new, and has no other owner.
     unsafe {
@@ -25,8 +26,8 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
         libc::sigprocmask(libc::SIG_SETMASK, &raw const set, std::ptr::null_mut());
         libc::sigemptyset(&raw mut set);
         libc::sigaddset(&raw mut set, libc::SIGCHLD);
-        // If this process ignored SIGCHLD, the kernel would not report the end of its children.
-        libc::signal(libc::SIGCHLD, libc::SIG_DFL);
+        // Children inherit the actions. If this process ignored SIGCHLD, the kernel would not report their end.
+        reset_signals(processes::changed_signals());
         match libc::signalfd(-1, &raw const set, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) {
             -1 => Err(io::Error::last_os_error()),
             fd => Ok(SignalFd(OwnedFd::from_raw_fd(fd))),

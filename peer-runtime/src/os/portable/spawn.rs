@@ -13,14 +13,13 @@ use rustix::net::RecvFlags;
 use rustix::{process, stdio};
 
 use super::orphans;
-use crate::os::unix::{SpawnPlan, Start, Step, exit_now};
+use crate::os::processes;
+use crate::os::unix::{SpawnPlan, Start, Step, exit_now, reset_signals};
 
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;
 /// [`spawn`] closes all descriptors anyway.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
 
-/// No system has a higher signal number.
-const SIGNALS: c_int = 64;
 /// The writing end of [`SignalFd`].
 static CHILD_ENDED: AtomicI32 = AtomicI32::new(-1);
 
@@ -39,6 +38,7 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
         // SAFETY: a handler may write. The keeper drains the pipe, so the call succeeds and leaves `errno` alone.
         unsafe { libc::write(CHILD_ENDED.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
     }
+    reset_signals(processes::changed_signals());
     let (reader, writer) = io::pipe()?;
     ioctl_fionbio(&reader, true).and(ioctl_fionbio(&writer, true))?;
     CHILD_ENDED.store(writer.into_raw_fd(), Ordering::Relaxed);
@@ -112,9 +112,8 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
     let _ = process::setpriority_process(None, plan.nice);
     // SAFETY: the calls take any number, and zeroes are an empty set. The child drops no owner of these descriptors.
     unsafe {
-        // Signals that a parent ignored, as `nohup` does, would stay ignored.
-        for signal in 1..=SIGNALS {
-            libc::signal(signal, libc::SIG_DFL);
+        if let Some(mask) = plan.umask {
+            libc::umask(mask as libc::mode_t);
         }
         libc::sigprocmask(libc::SIG_SETMASK, &std::mem::zeroed(), ptr::null_mut());
         for fd in unwanted {

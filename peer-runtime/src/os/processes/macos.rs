@@ -121,6 +121,15 @@ pub(crate) fn executable(pid: u32) -> PathBuf {
     OsString::from_vec(path).into()
 }
 
+/// The only call that reads the umask changes it for all threads.
+pub(crate) fn own_umask() -> Option<u32> {
+    None
+}
+
+pub(crate) fn changed_signals() -> Option<u64> {
+    None
+}
+
 /// After a rebuild this is another file. The build id of a node then shows that.
 pub(crate) fn own_executable() -> &'static Path {
     static OWN: LazyLock<PathBuf> = LazyLock::new(|| {

@@ -1,10 +1,15 @@
 //! The processes of Linux, from `/proc`.
 
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use rustix::io::Errno;
+
+use crate::os::unix::valgrind;
+use crate::util::name;
 
 /// The kernel's flags of a thread that is ending: `PF_EXITING`, which is set before its files are closed, and
 /// `PF_SIGNALED`, which a fatal signal sets even earlier.
@@ -115,8 +120,27 @@ pub(crate) fn start_time(pid: u32) -> SystemTime {
 
 /// Whether a debugger is attached to this process.
 pub(crate) fn is_debugged() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    status.lines().any(|line| line.strip_prefix("TracerPid:").is_some_and(|pid| pid.trim() != "0"))
+    own_status(["TracerPid:"], 10).is_some_and(|[pid]| pid != 0)
+}
+
+/// The umask of this process. The system call could only read it by changing it for all threads.
+pub(crate) fn own_umask() -> Option<u32> {
+    own_status(["Umask:"], 8).and_then(|[mask]| mask.try_into().ok())
+}
+
+/// The signals that this process ignores or handles, with bit 0 for signal 1.
+pub(crate) fn changed_signals() -> Option<u64> {
+    own_status(["SigIgn:", "SigCgt:"], 16).map(|[ignored, handled]| ignored | handled)
+}
+
+/// Numbers of the `status` file of this process.
+fn own_status<const N: usize>(fields: [&str; N], radix: u32) -> Option<[u64; N]> {
+    // The file reports no size, so `fs::read` would need several small reads.
+    let mut status = Vec::with_capacity(4 << 10);
+    fs::File::open("/proc/self/status").ok()?.take(u64::MAX).read_to_end(&mut status).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let number = |field| u64::from_str_radix(status.split_once(field)?.1.split_whitespace().next()?, radix).ok();
+    fields.into_iter().map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
 /// The short name of a process; empty if it is gone.
@@ -155,5 +179,7 @@ pub(crate) fn executable(pid: u32) -> PathBuf {
 
 /// The file that this process runs, even if its path now leads to another file: a rebuild cannot mix versions.
 pub(crate) fn own_executable() -> &'static Path {
-    Path::new("/proc/self/exe")
+    // Under valgrind, executing that link would run valgrind's tool.
+    static UNDER_VALGRIND: LazyLock<Option<PathBuf>> = LazyLock::new(|| valgrind::is_running().then(name::own_path));
+    UNDER_VALGRIND.as_deref().unwrap_or(Path::new("/proc/self/exe"))
 }

@@ -20,6 +20,8 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
+    /// Without it, the process has the umask of the keeper.
+    pub(crate) umask: Option<u32>,
     /// The paths of the namespaces that it joins.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],

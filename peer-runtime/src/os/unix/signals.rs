@@ -9,6 +9,15 @@ pub(crate) fn ignore_sigpipe() {
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
 }
 
+/// Gives each signal its default action. A signal that a parent ignored, as `nohup` does, would stay ignored in all
+/// descendants.
+pub(in crate::os) fn reset_signals(changed: Option<u64>) {
+    for signal in (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1)) {
+        // SAFETY: SIG_DFL runs no code. The C library refuses its own signals, and those that do not exist.
+        unsafe { libc::signal(signal, libc::SIG_DFL) };
+    }
+}
+
 /// Whether this process handles or ignores `signal`. Otherwise the default action applies.
 pub(crate) fn handles(signal: rustix::process::Signal) -> bool {
     // SAFETY: zeroes are a valid `sigaction`, which the call fills in; without a new one it changes nothing.

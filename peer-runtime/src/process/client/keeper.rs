@@ -12,11 +12,13 @@ use std::sync::{Arc, OnceLock};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
+use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::spawn_error;
+use crate::diag::error::shortage;
 use crate::diag::reason::Reason;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
@@ -105,7 +107,10 @@ impl Keeper {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(|error| no_keeper(format!("cannot start the keeper: {error}")))?;
+            .map_err(|error| match Errno::from_io_error(&error).and_then(shortage) {
+                Some(_) => error,
+                None => no_keeper(format!("cannot start the keeper: {error}")),
+            })?;
         let keeper = Arc::new(Self {
             socket: Arc::new(KeeperSocket::new(ours.into(), child.id())?),
             process: Mutex::new(Some(child)),

@@ -5,15 +5,20 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::api::options::EnvValue;
 use crate::os;
 use crate::os::Intercept;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
-use crate::os::processes;
+use crate::os::{processes, valgrind};
 use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
 use crate::util::name;
+use crate::util::timeouts::Deadline;
+
+/// The first and the longest pause before another attempt to execute a file that is open for writing. The pause doubles.
+const BUSY_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(512)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
@@ -56,6 +61,7 @@ impl SpawnRequest {
         let program = self.program.as_os_str();
         let args = std::iter::once(self.arg0.as_deref().unwrap_or(program)).chain(self.args.iter().map(|arg| &**arg));
         let own = std::env::vars_os().filter(|(name, _)| !self.env.iter().any(|(changed, _)| changed == name));
+        let own = own.filter_map(|(name, value)| valgrind::without_valgrind(&name, value).map(|value| (name, value)));
         let mut env: Vec<Vec<u8>> =
             own.map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes()].concat()).collect();
         // If a name is set twice, the last value counts.
@@ -85,12 +91,27 @@ impl SpawnRequest {
             program: bytes(program),
             args: args.map(bytes).collect(),
             env,
+            umask: processes::own_umask(),
             directory_matters: self.current_dir.is_some(),
             is_guard: false,
             is_held: false,
             namespaces: self.namespaces.clone(),
             intercept: self.intercept.clone(),
         }
+    }
+}
+
+/// Repeats a spawn for a second while its program is open for writing. Even if the test has closed the file, a child
+/// that another thread is spawning may still have a copy of the descriptor.
+pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(spawn: impl Fn() -> F) -> io::Result<T> {
+    let [mut pause, longest] = BUSY_AGAIN;
+    loop {
+        match spawn().await {
+            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy && pause <= longest => {}
+            spawned => return spawned,
+        }
+        Deadline::after(pause).passed().await;
+        pause *= 2;
     }
 }
 
@@ -103,7 +124,7 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
             io::ErrorKind::ResourceBusy,
             format!("the kernel refuses the seccomp listener of `disk`: {error}"),
         ),
-        Step::Network => io::Error::new(io::ErrorKind::NotConnected, format!("cannot join its network: {error}")),
+        Step::Network => io::Error::new(io::ErrorKind::NetworkDown, format!("cannot join its network: {error}")),
         Step::Directory => not_entered(&error),
     }
 }

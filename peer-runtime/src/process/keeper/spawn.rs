@@ -36,6 +36,7 @@ pub(super) fn spawn(
         standard: [input.as_fd(), output.as_fd(), error.as_fd()],
         tag: spawn.tag,
         nice,
+        umask: spawn.umask,
         namespaces: &spawn.namespaces,
         intercept: spawn.intercept.as_ref(),
     };

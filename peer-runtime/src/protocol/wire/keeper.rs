@@ -79,6 +79,8 @@ pub(crate) struct Spawn {
     pub(crate) args: Vec<Vec<u8>>,
     /// Each `NAME=value`.
     pub(crate) env: Vec<Vec<u8>>,
+    /// The umask of the origin, if it is known.
+    pub(crate) umask: Option<u32>,
     /// The user chose the directory, so it is an error if the process cannot enter it.
     pub(crate) directory_matters: bool,
     /// On SIGTERM, the process removes what it has created elsewhere. The keeper lets it finish before it ends.

@@ -1,0 +1,20 @@
+//! A process under valgrind. Its executable is valgrind's tool, and its `LD_PRELOAD` has valgrind's libraries.
+
+use std::ffi::{OsStr, OsString};
+use std::sync::LazyLock;
+
+const PRELOAD: &str = "LD_PRELOAD";
+
+const LIBRARY: &str = "/vgpreload_";
+
+pub(crate) fn is_running() -> bool {
+    static IS_RUNNING: LazyLock<bool> = LazyLock::new(|| std::env::var(PRELOAD).is_ok_and(|all| all.contains(LIBRARY)));
+    *IS_RUNNING
+}
+
+/// The value of a variable for a process that does not run under valgrind. `None` if only valgrind has set it.
+pub(crate) fn without_valgrind(name: &OsStr, value: OsString) -> Option<OsString> {
+    let Some(libraries) = value.to_str().filter(|_| name == PRELOAD && is_running()) else { return Some(value) };
+    let others: Vec<_> = libraries.split(':').filter(|library| !library.contains(LIBRARY)).collect();
+    Some(others.join(":")).filter(|others| !others.is_empty()).map(Into::into)
+}
