@@ -88,7 +88,7 @@ async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&st
     let is_held = tracing == Some(Tracing::Lasting);
     let tag = keeper.free_tag();
     let process = tokio::select! {
-        spawned = keeper.spawn(Spawn { is_guard: role == Role::Guard, is_held, ..request.to_wire(tag, name) }, theirs) => spawned?,
+        spawned = keeper.spawn(Spawn { is_guard: role == Role::Guard, is_held, ..request.to_wire(tag, name)? }, theirs) => spawned?,
         // If the keeper spawns the process later, it is killed.
         () = Deadline::after(KEEPER_ANSWER).passed() => return Err(keeper.socket.silent()),
     };

@@ -1,7 +1,7 @@
 //! Requests to spawn a process, and the errors of spawning.
 
 use std::collections::HashMap;
-use std::ffi::{OsStr, OsString};
+use std::ffi::{CString, OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
@@ -56,7 +56,7 @@ impl SpawnRequest {
     }
 
     /// The message to the keeper, with the current environment of this process.
-    pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> Spawn {
+    pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> io::Result<Spawn> {
         let bytes = |word: &OsStr| word.as_bytes().to_vec();
         let program = self.program.as_os_str();
         let args = std::iter::once(self.arg0.as_deref().unwrap_or(program)).chain(self.args.iter().map(|arg| &**arg));
@@ -85,19 +85,20 @@ impl SpawnRequest {
             env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
             env.push([prefix.as_bytes(), path.as_bytes()].concat());
         }
-        Spawn {
+        // Fails for a NUL byte, which the options refuse earlier.
+        Ok(Spawn {
             tag,
             name: name.map(name::socket_name),
             program: bytes(program),
-            args: args.map(bytes).collect(),
-            env,
+            args: args.map(bytes).map(CString::new).collect::<Result<_, _>>()?,
+            env: env.into_iter().map(CString::new).collect::<Result<_, _>>()?,
             umask: processes::own_umask(),
             directory_matters: self.current_dir.is_some(),
             is_guard: false,
             is_held: false,
             namespaces: self.namespaces.clone(),
             intercept: self.intercept.clone(),
-        }
+        })
     }
 }
 

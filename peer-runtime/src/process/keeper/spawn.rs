@@ -25,12 +25,10 @@ pub(super) fn spawn(
 ) -> Result<u32, SpawnFailure> {
     let [directory, input, output, error] = descriptors;
     let programs = strings(programs(spawn))?;
-    let args = strings(spawn.args.iter().cloned())?;
-    let env = strings(spawn.env.iter().cloned())?;
     let plan = SpawnPlan {
         programs: &programs,
-        args: &args,
-        env: &env,
+        args: &spawn.args,
+        env: &spawn.env,
         directory: directory.as_fd(),
         directory_matters: spawn.directory_matters,
         standard: [input.as_fd(), output.as_fd(), error.as_fd()],
@@ -60,7 +58,7 @@ fn programs(spawn: &Spawn) -> Vec<Vec<u8>> {
     if program.contains(&b'/') || program.is_empty() {
         return vec![program.clone()];
     }
-    let path = spawn.env.iter().find_map(|variable| variable.strip_prefix(b"PATH=")).unwrap_or(DEFAULT_PATH);
+    let path = spawn.env.iter().find_map(|variable| variable.as_bytes().strip_prefix(b"PATH=")).unwrap_or(DEFAULT_PATH);
     let name = std::ffi::OsStr::from_bytes(program);
     let directories = path.split(|byte| *byte == b':').map(std::ffi::OsStr::from_bytes).map(Path::new);
     directories.map(|directory| directory.join(name).into_os_string().into_encoded_bytes()).collect()

@@ -1,5 +1,7 @@
 //! The messages between an origin and its keeper: frames over a socket that carries descriptors, too.
 
+use std::ffi::CString;
+
 use serde::{Deserialize, Serialize};
 
 use crate::api::options::Signal;
@@ -76,9 +78,9 @@ pub(crate) struct Spawn {
     pub(crate) name: Option<Vec<u8>>,
     pub(crate) program: Vec<u8>,
     /// All arguments, including argument 0.
-    pub(crate) args: Vec<Vec<u8>>,
-    /// Each `NAME=value`.
-    pub(crate) env: Vec<Vec<u8>>,
+    pub(crate) args: Vec<CString>,
+    /// Each `NAME=value`. Serde copies a `CString` at once, and would visit each byte of a `Vec<u8>`.
+    pub(crate) env: Vec<CString>,
     /// The umask of the origin, if it is known.
     pub(crate) umask: Option<u32>,
     /// The user chose the directory, so it is an error if the process cannot enter it.
