@@ -18,6 +18,7 @@ mod placed;
 mod placed_suite;
 mod podman;
 mod prefix;
+mod ready;
 mod slurm;
 mod ssh;
 mod ssh_config;
