@@ -5,6 +5,7 @@ pub(crate) mod buffers;
 pub(crate) mod cargo;
 pub(crate) mod files;
 pub(crate) mod io_thread;
+pub(crate) mod lines;
 pub(crate) mod mutex;
 pub(crate) mod name;
 pub(crate) mod sanitize;

@@ -2,5 +2,6 @@
 
 mod bytes;
 pub(crate) mod lines;
+mod much;
 mod relayed;
 mod terminal;

@@ -8,7 +8,7 @@ use crate::subject::{Kind, Subject, hang};
 
 /// The methods of each operation. Those that only read a field, and those that send without waiting, share one.
 pub(crate) const OPERATIONS: [&[&str]; 19] = [
-    &["name", "node", "ip", "addr", "port", "priv_dir", "options", "command_line", "os_pid", "output"],
+    &["name", "node", "ip", "addr", "port", "priv_dir", "options", "command_line", "os_pid", "output", "all_output"],
     &["cast", "apply_cast", "send"],
     &["input", "end_input"],
     &["call"],
@@ -53,6 +53,7 @@ pub(crate) async fn perform(method: &str, Subject { peer, kind, .. }: &Subject) 
         ("command_line", _) => nothing(peer.command_line()),
         ("os_pid", _) => nothing(peer.os_pid()),
         ("output", _) => nothing(peer.output()),
+        ("all_output", _) => nothing(peer.all_output()),
         ("cast", _) => (peer.cast(hang, ()), false).1,
         ("apply_cast", _) => (peer.apply_cast("erlang", "node", ()), false).1,
         ("send", _) => (peer.send("inbox", 1), false).1,

@@ -262,7 +262,7 @@ pub(super) async fn begin(
             ..Link::default()
         },
         process: Arc::clone(&spawned.process),
-        console: Console::new(Arc::clone(name), launch_spec.owner.clone(), since),
+        console: Console::new(Arc::clone(name), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
         pause: Default::default(),
         history: Default::default(),
         crash_site: Default::default(),

@@ -12,6 +12,7 @@ use tokio::sync::broadcast;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
+use super::spool::Spool;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::api::unexpected_exit::UnexpectedExit;
@@ -60,6 +61,7 @@ pub(super) struct LaunchSpec {
     pub(super) disk: Option<Device>,
     /// The directory on another host that has the peer's files.
     pub(super) copied_to: Arc<Mutex<Option<PathBuf>>>,
+    pub(super) spool: Arc<Mutex<Spool>>,
     /// Announces the unexpected exits of all its processes.
     pub(super) exits: broadcast::Sender<Arc<UnexpectedExit>>,
 }
@@ -90,6 +92,7 @@ impl LaunchSpec {
             linked,
             disk,
             copied_to: Arc::default(),
+            spool: Arc::default(),
         }
     }
 

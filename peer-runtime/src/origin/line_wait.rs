@@ -8,9 +8,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::incarnation::Incarnation;
-use super::output::{Line, LineReader};
+use super::line::Line;
+use super::line_reader::{LineReader, Next};
+use super::spool::Loss;
 use crate::api::verdict::Observation;
 use crate::diag::error::{Error, ErrorKind};
+use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
@@ -33,10 +36,32 @@ pub struct LinePattern {
     name: String,
     /// Whether it may see a line twice. A closure with state may count lines.
     is_stateless: bool,
+    /// The length of the text that it searches for; 0 for a closure.
+    length: usize,
+    /// For each stream, the end of the last piece of a very long line, where the text may have begun.
+    begun: [Vec<u8>; 2],
 }
 
 impl LinePattern {
     fn accepts(&mut self, line: &Line) -> bool {
+        self.accepts_alone(line) || self.spans_pieces(line)
+    }
+
+    /// Whether the text begins in the previous piece of a very long line, and ends in this one.
+    fn spans_pieces(&mut self, line: &Line) -> bool {
+        let (bytes, begun) = (line.bytes(), &mut self.begun[usize::from(line.is_stderr())]);
+        let mut seam = std::mem::take(begun);
+        if bytes.last() != Some(&b'\n') {
+            begun.extend_from_slice(&bytes[bytes.len().saturating_sub(self.length)..]);
+        }
+        if seam.is_empty() {
+            return false;
+        }
+        seam.extend(bytes.iter().take(self.length));
+        self.accepts_alone(&Line::new(seam, line.time(), line.is_stderr()))
+    }
+
+    fn accepts_alone(&mut self, line: &Line) -> bool {
         if !line.text().contains('\x1b') {
             return (self.matches)(line.text());
         }
@@ -46,8 +71,9 @@ impl LinePattern {
 
 impl From<String> for LinePattern {
     fn from(text: String) -> Self {
-        let name = format!("a line that contains {text:?}");
-        Self { matches: Box::new(move |line| line.contains(&text)), name, is_stateless: true }
+        let (name, length) = (format!("a line that contains {text:?}"), text.len());
+        let matches = Box::new(move |line: &str| line.contains(&text));
+        Self { matches, name, is_stateless: true, length, begun: Default::default() }
     }
 }
 
@@ -69,6 +95,8 @@ impl<F: FnMut(&str) -> bool + Send + 'static> From<F> for LinePattern {
             matches: Box::new(matches),
             name: "a line that the closure accepts".to_owned(),
             is_stateless: size_of::<F>() == 0,
+            length: 0,
+            begun: Default::default(),
         }
     }
 }
@@ -132,9 +160,51 @@ impl LineWait {
     /// # cat.stop().await?; Ok(()) }
     /// ```
     pub fn from_now(self) -> Self {
-        self.reader.lock().skip(&self.peer.console.output);
+        *self.reader.lock() = self.peer.console.reader_at_end();
         self
     }
+}
+
+/// Why a wait ends without its line.
+enum Miss {
+    Lost(Loss),
+    Down(Reason),
+    TimedOut,
+}
+
+/// Searches the output that has arrived by now. The reader keeps its place if the future is dropped.
+async fn search(
+    peer: &Incarnation,
+    reader: &Mutex<LineReader>,
+    pattern: &mut Option<LinePattern>,
+) -> Option<Result<Line, Miss>> {
+    // In this order, so that nothing is missed: a peer that is down prints nothing more.
+    let (state, end) = (peer.life.state(), peer.console.end());
+    let is_complete = matches!(state, PeerState::Down(_));
+    loop {
+        let next = reader.lock().next(peer.console.spool(), end, is_complete);
+        match next {
+            Next::Line(line) if pattern.as_mut().is_none_or(|pattern| pattern.accepts(&line)) => return Some(Ok(line)),
+            Next::Line(_) => {}
+            // A long search must not hold up the other tasks of the test.
+            Next::More => yield_now().await,
+            Next::Lost(loss) => return Some(Err(Miss::Lost(loss))),
+            Next::End => return if let PeerState::Down(reason) = state { Some(Err(Miss::Down(reason))) } else { None },
+        }
+    }
+}
+
+/// Lets the executor run other tasks. tokio's function would hang in another executor that blocks a thread of tokio.
+async fn yield_now() {
+    let mut has_yielded = false;
+    let once = std::future::poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    });
+    once.await;
 }
 
 async fn wait(
@@ -143,34 +213,37 @@ async fn wait(
     mut pattern: Option<LinePattern>,
     timeout: Duration,
 ) -> Result<Line, Error> {
-    let mut is_it = |line: &Line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line));
-    let mut next =
-        |complete| std::iter::from_fn(|| reader.lock().next_line(&peer.console.output, complete)).find(&mut is_it);
     let look = async {
         loop {
-            // Taken before the output is read, so that nothing is missed: a peer that is down prints nothing more.
-            let (printed, state) = (peer.console.printed.notified(), peer.life.state());
-            match (next(matches!(state, PeerState::Down(_))), state) {
-                (Some(line), _) => return Ok(line),
-                (None, PeerState::Down(reason)) => return Err(reason),
-                (None, _) => printed.await,
+            // Taken before the output is read, so that nothing is missed.
+            let printed = peer.console.printed.notified();
+            match search(&peer, &reader, &mut pattern).await {
+                Some(found) => return found,
+                None => printed.await,
             }
         }
     };
-    let found = io_thread::within(Deadline::of_user(timeout), look).await;
+    let found = match io_thread::within(Deadline::of_user(timeout), look).await {
+        Some(found) => found,
+        // The limit is for the peer. What it has printed in time is searched, however long that takes.
+        None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(Miss::TimedOut)),
+    };
+    let operation = |pattern: &Option<LinePattern>| {
+        format!("waiting for {}", pattern.as_ref().map_or("the next line", |pattern| &pattern.name))
+    };
     let (kind, what) = match found {
-        Some(Ok(line)) => return Ok(line),
-        Some(Err(reason)) => {
+        Ok(line) => return Ok(line),
+        Err(Miss::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
+        Err(Miss::Down(reason)) => {
             peer.observe(Observation::Error);
             let what = format!("the node went down first: {reason}");
             (ErrorKind::NoProcess(Some(reason)), what)
         }
-        None => (ErrorKind::Timeout, format!("the node did not print it within {}", display(timeout))),
+        Err(Miss::TimedOut) => (ErrorKind::Timeout, format!("the node did not print it within {}", display(timeout))),
     };
     let unfinished = reader.lock().unfinished();
-    let is_unfinished = unfinished.iter().any(is_it);
-    let name = pattern.as_ref().map_or("the next line", |pattern| &pattern.name);
-    let error = peer.error(kind, format!("waiting for {name}"), what);
+    let is_unfinished = unfinished.iter().any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
+    let error = peer.error(kind, operation(&pattern), what);
     Err(if is_unfinished {
         error.hint("the line is there but has no line break yet: poll `output()` with `eventually`")
     } else {

@@ -13,9 +13,10 @@ use super::address;
 use super::call::Call;
 use super::handle::Handle;
 use super::incarnation::Incarnation;
+use super::line::Line;
 use super::line_wait::{LinePattern, LineWait};
-use super::output::{Line, LineReader};
 use super::send;
+use super::spool::Loss;
 use crate::api::barrier::Barrier;
 use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::Recipient;
@@ -25,6 +26,7 @@ use crate::diag::error::Error;
 use crate::diag::state::PeerState;
 use crate::protocol::registry::RemoteFn;
 use crate::protocol::wire::message::Function;
+use crate::util::mutex::Mutex;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
 ///
@@ -305,8 +307,15 @@ impl Peer {
     /// Returns what the peer and its children have printed so far, on standard output and standard error. The last
     /// element can be an incomplete line.
     ///
-    /// The newest 1 MiB is kept, less if the output came in many small pieces. The first line may then be cut. Once the
-    /// peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart) it is empty again.
+    /// Once the peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart) it is empty
+    /// again; [`all_output`](Self::all_output) has that of the earlier processes, too. [`Line::bytes`] has the exact bytes.
+    ///
+    /// Up to 2 GiB of a peer's output are kept, most of it in a file. This function reads it into memory;
+    /// [`wait_for_line`](Self::wait_for_line) and [`next_line`](Self::next_line) do not.
+    ///
+    /// # Panics
+    /// If a part of the output is lost: it exceeds that limit, or the file cannot be written. A thread that is already
+    /// panicking gets one line that reports the loss.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -317,10 +326,35 @@ impl Peer {
     /// assert_eq!(printf.output(), ["one", "two"]);
     /// # Ok(()) }
     /// ```
+    #[track_caller]
     pub fn output(&self) -> Vec<Line> {
         let current = self.current();
         current.observe(Observation::Output);
-        LineReader::all(&current.console.output)
+        self.whole(current.console.lines())
+    }
+
+    /// Returns what all processes of the peer have printed so far: the [`output`](Self::output) from before each
+    /// [`restart`](Self::restart), and then the current one. A line never spans two processes.
+    ///
+    /// # Panics
+    /// The same as `output`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let echo = peer::start(StartOptions::new().program("echo").args(["up"])).await?;
+    /// echo.gone().await;
+    /// echo.restart().await?;
+    /// echo.gone().await;
+    /// assert_eq!(echo.output(), ["up"]);
+    /// assert_eq!(echo.all_output(), ["up", "up"]);
+    /// # Ok(()) }
+    /// ```
+    #[track_caller]
+    pub fn all_output(&self) -> Vec<Line> {
+        let current = self.current();
+        current.observe(Observation::Output);
+        self.whole(current.console.lines_of_all_processes())
     }
 
     /// Waits for the next line that the peer prints, and takes it: all clones of this handle return each line only
@@ -346,12 +380,14 @@ impl Peer {
     }
 
     /// Waits for a line that contains a text, or for which a closure returns `true`, and returns the line. It begins
-    /// with the first line that is kept, unless [`LineWait::from_now`] skips the output so far. It waits 5 s, unless
+    /// with the first line of the process, unless [`LineWait::from_now`] skips the output so far. It waits 5 s, unless
     /// [`LineWait::timeout`] sets another limit. It takes no lines from [`next_line`](Self::next_line).
+    ///
+    /// A line of more than 4 MiB arrives in pieces. A text is also found across two pieces.
     ///
     /// # Errors
     /// `is_timeout` if the line took too long; `is_noproc`, at once, if the peer is down or goes down without printing
-    /// it. Both show the last lines of the peer.
+    /// it. Both show the last lines of the peer. It also fails if it reaches a part of the output that is lost.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -364,7 +400,9 @@ impl Peer {
     /// # server.stop().await?; Ok(()) }
     /// ```
     pub fn wait_for_line(&self, pattern: impl Into<LinePattern>) -> LineWait {
-        LineWait::new(self.current(), Arc::default(), Some(pattern.into()))
+        let current = self.current();
+        let reader = Arc::new(Mutex::new(current.console.reader()));
+        LineWait::new(current, reader, Some(pattern.into()))
     }
 
     /// Returns how the process ended, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns `None` until
@@ -390,6 +428,18 @@ impl Peer {
 }
 
 impl Peer {
+    /// The lines, if none is lost. With only a part of them, an assertion that a line is absent could pass by mistake.
+    #[track_caller]
+    fn whole(&self, lines: Result<Vec<Line>, Loss>) -> Vec<Line> {
+        let problem = match lines {
+            Ok(lines) => return lines,
+            Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
+        };
+        // A second panic would abort the process.
+        assert!(std::thread::panicking(), "{problem}");
+        vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
+    }
+
     /// The current process of the peer, which a restart replaces.
     pub(crate) fn current(&self) -> Arc<Incarnation> {
         self.handle.current()

@@ -8,14 +8,17 @@ use std::time::{Duration, Instant};
 
 use super::printed_panics::{PrintedPanic, PrintedPanics};
 use crate::util::bounded_log::BoundedLog;
+use crate::util::lines;
 use crate::util::mutex::Mutex;
 use crate::util::name;
 
 /// Shows a line of the console at once, without waiting.
 pub(crate) type Show = Arc<dyn Fn(String) + Send + Sync>;
 
-/// How much output a test keeps in case it fails, in bytes.
+/// How much memory the output takes that a test keeps in case it fails, in bytes.
 const KEPT: usize = 16 << 20;
+/// The memory of a line besides its text: its entry, and what the allocator adds to two strings.
+const OVERHEAD: usize = size_of::<Line>() + 32;
 /// A longer line is shown in pieces of this size.
 const LONGEST: usize = 64 << 10;
 
@@ -87,17 +90,18 @@ impl Console {
         }
         let mut state = self.state.lock();
         let mut line = state.partial.remove(node).unwrap_or_default();
-        for byte in bytes {
-            if *byte == b'\n' {
+        for part in lines::split(bytes) {
+            let (mut text, is_complete) = part.strip_suffix(b"\n").map_or((part, false), |text| (text, true));
+            while let Some((fitting, more @ [_, ..])) = text.split_at_checked(self.longest - line.len()) {
+                line.extend_from_slice(fitting);
+                let rest = line.split_off(lines::complete_characters(&line));
+                self.show(&mut state, node, &line);
+                (line, text) = (rest, more);
+            }
+            line.extend_from_slice(text);
+            if is_complete {
                 self.show(&mut state, node, &line);
                 line.clear();
-            } else if line.len() == self.longest {
-                let rest = line.split_off(complete_characters(&line));
-                self.show(&mut state, node, &line);
-                line = rest;
-            }
-            if *byte != b'\n' {
-                line.push(*byte);
             }
         }
         if !line.is_empty() {
@@ -191,17 +195,9 @@ impl Console {
                 if let Sink::Show(show) = &self.sink {
                     show(format!("{node} | {}", line.text));
                 }
-                let bytes = line.bytes();
+                let bytes = line.bytes() + OVERHEAD;
                 state.log.push(line, bytes);
             }
         }
     }
-}
-
-/// The length of the part of `bytes` that ends at the last character boundary.
-fn complete_characters(bytes: &[u8]) -> usize {
-    // The first byte of a multi-byte character contains its length.
-    let begun = (1..=bytes.len().min(3)).find(|&n| bytes[bytes.len() - n] >= 0xC0);
-    let cut = begun.filter(|&n| bytes[bytes.len() - n].leading_ones() as usize > n);
-    bytes.len() - cut.unwrap_or(0)
 }

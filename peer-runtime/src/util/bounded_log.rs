@@ -33,18 +33,6 @@ impl<T> BoundedLog<T> {
         self.entries.iter().map(|(entry, _)| entry)
     }
 
-    /// The entries from number `next` on, counting dropped ones. Only correct if [`retain`](Self::retain) has removed
-    /// none.
-    pub(crate) fn since(&self, next: usize) -> impl Iterator<Item = &T> {
-        let skipped = next.saturating_sub(self.dropped).min(self.entries.len());
-        self.entries.range(skipped..).map(|(entry, _)| entry)
-    }
-
-    /// The number of the next entry.
-    pub(crate) fn end(&self) -> usize {
-        self.dropped + self.entries.len()
-    }
-
     /// How many entries were dropped since the last [`take`](Self::take).
     pub(crate) fn dropped(&self) -> usize {
         self.dropped
@@ -73,9 +61,7 @@ mod tests {
             log.push(entry, bytes);
         }
         assert_eq!((log.iter().copied().collect::<Vec<_>>(), log.dropped()), (vec!["a", "b", "c"], 0));
-        assert_eq!((log.since(1).copied().collect::<Vec<_>>(), log.end()), (vec!["b", "c"], 3));
         log.push("d", 1);
-        assert_eq!((log.since(0).count(), log.since(3).count(), log.since(4).count(), log.end()), (3, 1, 0, 4));
         log.retain(|entry| *entry != "c");
         log.push("e", 5);
         assert_eq!(log.take(), (vec!["b", "d", "e"], 1));

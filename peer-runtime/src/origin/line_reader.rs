@@ -1,0 +1,147 @@
+//! Reads the spool of a peer line by line.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::line::Line;
+use super::output::Source;
+use super::spool::{Loss, Spool};
+use crate::util::lines;
+use crate::util::mutex::Mutex;
+
+/// A wait gets a longer line in pieces, so that its memory is bounded.
+const LONGEST: usize = 4 << 20;
+
+/// Joins output that arrives in pieces into lines.
+#[derive(Clone, Debug)]
+pub(super) struct Splitter {
+    /// The incomplete line of each source, with the time of its first byte.
+    unfinished: [Option<(Duration, Vec<u8>)>; 2],
+    /// Whether the current line of each source has lost its beginning. Such a line is left out.
+    is_cut: [bool; 2],
+    longest: usize,
+}
+
+impl Default for Splitter {
+    fn default() -> Self {
+        Self { unfinished: Default::default(), is_cut: [false; 2], longest: LONGEST }
+    }
+}
+
+impl Splitter {
+    /// Passes the lines that `bytes` complete to `found`.
+    fn push(&mut self, source: Source, time: Duration, bytes: &[u8], found: &mut dyn FnMut(Line)) {
+        let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
+        for part in lines::split(bytes) {
+            let is_complete = matches!(part, [.., b'\n']);
+            if *is_cut {
+                *is_cut = !is_complete;
+                continue;
+            }
+            let (begun, mut line) = unfinished.take().unwrap_or((time, Vec::new()));
+            line.extend_from_slice(part);
+            if !is_complete && line.len() <= self.longest {
+                *unfinished = Some((begun, line));
+                continue;
+            }
+            if !is_complete {
+                let rest = line.split_off(lines::complete_characters(&line));
+                *unfinished = (!rest.is_empty()).then_some((time, rest));
+            }
+            found(Line::new(line, begun, source == Source::Stderr));
+        }
+    }
+
+    /// Keeps only the line that is incomplete after `bytes`.
+    pub(super) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
+        // `contains` is much faster than a search for a position.
+        if bytes.contains(&b'\n') {
+            self.unfinished[source as usize] = None;
+            bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+        }
+        self.push(source, time, bytes, &mut drop);
+    }
+
+    /// Takes the incomplete lines.
+    fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
+        let lines = std::mem::take(&mut self.unfinished).into_iter().zip([false, true]);
+        lines.filter_map(|(line, is_stderr)| line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr)))
+    }
+}
+
+/// The result of one step of a reader.
+pub(super) enum Next {
+    Line(Line),
+    /// It has read some output, and there is more.
+    More,
+    /// It has skipped output that is lost.
+    Lost(Loss),
+    End,
+}
+
+/// A place in the output of one process.
+#[derive(Debug)]
+pub(super) struct LineReader {
+    position: u64,
+    splitter: Splitter,
+    lines: VecDeque<Line>,
+}
+
+impl LineReader {
+    /// `splitter` has the lines that are incomplete at `position`.
+    pub(super) fn at(position: u64, splitter: Splitter) -> Self {
+        Self { position, splitter, lines: VecDeque::new() }
+    }
+
+    /// All lines of the processes whose output lies between these positions. No line is cut into pieces.
+    pub(super) fn all(spool: &Mutex<Spool>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
+        let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
+        // Before gigabytes are read in vain.
+        processes().try_for_each(|process| spool.lock().check(process))?;
+        let mut all = Vec::new();
+        for process in processes() {
+            let mut reader = Self::at(process.start, Splitter { longest: usize::MAX, ..Splitter::default() });
+            while reader.position < process.end {
+                reader.read(spool, process.end)?;
+                all.extend(reader.lines.drain(..));
+            }
+            all.extend(reader.splitter.finish());
+        }
+        Ok(all)
+    }
+
+    /// Takes the next line before the position `end`. If the output `is_complete`, its last line needs no line break.
+    pub(super) fn next(&mut self, spool: &Mutex<Spool>, end: u64, is_complete: bool) -> Next {
+        if let Some(line) = self.lines.pop_front() {
+            return Next::Line(line);
+        }
+        if self.position < end {
+            if let Err(loss) = self.read(spool, end) {
+                let (position, is_cut) = spool.lock().after_loss();
+                *self = Self::at(position, Splitter { is_cut, ..Splitter::default() });
+                return Next::Lost(loss);
+            }
+            if self.position < end {
+                return Next::More;
+            }
+        }
+        if is_complete {
+            self.lines.extend(self.splitter.finish());
+        }
+        self.lines.pop_front().map_or(Next::End, Next::Line)
+    }
+
+    fn read(&mut self, spool: &Mutex<Spool>, end: u64) -> Result<(), Loss> {
+        let records = spool.lock().read(self.position..end)?;
+        for record in records.iter() {
+            self.splitter.push(record.source, record.time, record.bytes, &mut |line| self.lines.push_back(line));
+            self.position += record.size();
+        }
+        Ok(())
+    }
+
+    /// The incomplete lines, as far as it has read them.
+    pub(super) fn unfinished(&self) -> Vec<Line> {
+        self.splitter.clone().finish().collect()
+    }
+}
