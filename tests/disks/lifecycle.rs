@@ -47,6 +47,20 @@ async fn what_the_test_prepares_is_durable() -> peer::Result {
     Ok(())
 }
 
+#[peer_test]
+async fn a_restart_with_other_options_keeps_the_disk() -> peer::Result {
+    let seed = priv_dir()?.join("seed");
+    fs::write(&seed, "0")?;
+    let shell = ct_peer!(options()).await?;
+    run(&shell, "put a 1; sync a; put a 2").await;
+    shell.restart_with(shell.options().clone().files([seed])).await?;
+    assert!(shell.restart_with(shell.options().clone().disk(false)).await.unwrap_err().is_bad_option());
+    assert_eq!(survivors(&shell).await, "a=1 seed=0");
+    shell.stop().await?;
+    assert_eq!(survivors(&ct_peer!(shell.options().clone()).await?).await, "a=1 seed=0");
+    Ok(())
+}
+
 #[remote]
 fn save(is_synced: bool) -> peer::Result {
     fs::write("a", "1")?;

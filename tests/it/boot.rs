@@ -2,6 +2,7 @@
 
 mod exec;
 mod identity;
+mod namesakes;
 mod options;
 mod outdated;
 mod refused;

@@ -6,6 +6,7 @@ mod kill;
 mod leaks;
 mod pause;
 mod restart;
+mod restart_with;
 mod scopes;
 mod signal;
 

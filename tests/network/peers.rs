@@ -111,3 +111,22 @@ async fn readiness_is_checked_at_the_endpoint(net: Net) -> peer::Result {
     .await;
     Ok(())
 }
+
+#[peer_test(nodes = 1, network, own_dirs)]
+async fn other_options_keep_the_address(nodes: Nodes, net: Net) -> peer::Result {
+    let old = &nodes[0];
+    let (address, _, directory) = old.call(identity, ()).await?;
+    for (options, option) in [
+        (StartOptions::new().network(net.reserve()?), "`network:"),
+        (StartOptions::new().network(None), "`network:"),
+        (StartOptions::new().connection(Connection::Tcp(0)), "`connection:"),
+    ] {
+        says(old.restart_with(options).await.unwrap_err(), &[option]);
+    }
+    old.restart_with(["--join"]).await?;
+    let expected = (address, vec!["--join".into()], directory);
+    assert_eq!(old.call(identity, ()).await?, expected);
+    old.stop().await?;
+    assert_eq!(ct_peer!(old.options().clone()).await?.call(identity, ()).await?, expected);
+    Ok(())
+}

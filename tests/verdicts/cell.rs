@@ -95,7 +95,7 @@ impl Cell {
             }
             Timing::Before => {
                 self.operate(subject).await;
-                if self.methods == ["restart"] {
+                if matches!(self.methods, ["restart" | "restart_with"]) {
                     trigger = subject.arm().await?;
                 }
                 subject.begin_to_die(&mut trigger, self.death).await?;

@@ -7,7 +7,7 @@ use support::DEADLINE;
 use crate::subject::{Kind, Subject, hang};
 
 /// The methods of each operation. Those that only read a field, and those that send without waiting, share one.
-pub(crate) const OPERATIONS: [&[&str]; 19] = [
+pub(crate) const OPERATIONS: [&[&str]; 20] = [
     &["name", "node", "ip", "addr", "port", "priv_dir", "options", "command_line", "os_pid", "output", "all_output"],
     &["cast", "apply_cast", "send"],
     &["input", "end_input"],
@@ -23,6 +23,7 @@ pub(crate) const OPERATIONS: [&[&str]; 19] = [
     &["stop"],
     &["kill"],
     &["restart"],
+    &["restart_with"],
     &["power_off"],
     &["signal"],
     &["pause", "resume"],
@@ -78,6 +79,7 @@ pub(crate) async fn perform(method: &str, Subject { peer, kind, .. }: &Subject) 
         ("stop", _) => tells(peer.stop().await),
         ("kill", _) => tells(peer.kill().await),
         ("restart", _) => tells(peer.restart().await),
+        ("restart_with", _) => tells(peer.restart_with(peer.options().clone().env_var("RESTARTED", "1")).await),
         ("power_off", _) => tells(peer.power_off().await),
         ("signal", _) => tells(peer.signal(Signal::Kill)),
         ("pause", _) => tells(peer.pause().await),

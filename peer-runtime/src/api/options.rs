@@ -90,6 +90,10 @@ pub struct StartOptions {
     pub(crate) input: Input,
     pub(crate) separate_stderr: bool,
     pub(crate) frame_limit: Option<usize>,
+    /// The switches that were set to `false`. A restart keeps a switch that is only left out.
+    pub(crate) turned_off: Vec<&'static str>,
+    /// Distinguishes the peers of this process. The start sets it, and restarts keep it.
+    pub(crate) serial: u64,
 }
 
 impl StartOptions {
@@ -101,7 +105,7 @@ impl StartOptions {
     /// Sets the name of the node, the part before `@`: 1 to 255 bytes, without `@`, white space and control characters.
     /// Default: a random name. OTP's `name`.
     ///
-    /// The start fails with `is_name_in_use` if another node on this machine has the name.
+    /// The start fails with `is_name_in_use` if another node on the same host has the name.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
@@ -281,6 +285,20 @@ impl StartOptions {
         self
     }
 
+    /// Changes the arguments of [`args`](Self::args) and [`arg`](Self::arg) that are set so far. Use it to remove or
+    /// replace an argument for [`Peer::restart_with`](crate::Peer::restart_with). OTP has no such function.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// let first = StartOptions::new().args(["--bootstrap", "--port", "7000"]);
+    /// let later = first.edit_args(|args| args.retain(|arg| arg != "--bootstrap"));
+    /// assert_eq!(later.to_string(), r#"{ args: ["--port", "7000"] }"#);
+    /// ```
+    pub fn edit_args(mut self, edit: impl FnOnce(&mut Vec<OsString>)) -> Self {
+        edit(&mut self.args);
+        self
+    }
+
     /// Sets or removes one environment variable, and keeps those set before. See [`env`](Self::env).
     pub fn env_var(mut self, name: impl Into<OsString>, value: impl Into<EnvValue>) -> Self {
         self.env.push((name.into(), value.into()));
@@ -322,6 +340,7 @@ impl StartOptions {
     /// Like [`env`](Self::env), it is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
     pub fn own_dir(mut self, own_dir: bool) -> Self {
         self.own_dir = own_dir;
+        self.turned_off.extend((!own_dir).then_some("own_dir"));
         self
     }
 
@@ -331,6 +350,7 @@ impl StartOptions {
     /// The start fails with `is_bad_option` without the feature `faults`, and for a peer on another host.
     pub fn disk(mut self, disk: bool) -> Self {
         self.disk = disk;
+        self.turned_off.extend((!disk).then_some("disk"));
         self
     }
 
@@ -338,11 +358,13 @@ impl StartOptions {
     /// origin, also one to a socket. Default: `false`. OTP has no such option.
     pub fn fillable(mut self, fillable: bool) -> Self {
         self.fillable = fillable;
+        self.turned_off.extend((!fillable).then_some("fillable"));
         self
     }
 
     /// Copies files and directories of this machine into the peer's own directory, before its first start. Each keeps its
-    /// name. Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
+    /// name. A file that is already there is never overwritten; if it differs, the console says so.
+    /// Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
     /// ```
     /// use peer::prelude::*;

@@ -53,7 +53,7 @@ impl Cluster {
     }
 
     pub(super) fn has_disks(&self) -> bool {
-        self.nodes.iter().all(|node| node.options().disk)
+        self.nodes.iter().all(Peer::has_disk)
     }
 
     /// Injects the fault into `hit`, waits for `lasting`, and heals it. Returns false if all these nodes were down.
@@ -90,7 +90,7 @@ impl Cluster {
         if hit.is_empty() {
             return Ok(false);
         }
-        let names: Vec<_> = hit.iter().map(|node| node.name().to_owned()).collect();
+        let names: Vec<_> = hit.iter().map(|node| node.label().to_owned()).collect();
         let text = match target {
             Target::All => format!("{action} all"),
             Target::Ranks(_) => format!("{}: {action}", names.join(", ")),

@@ -1,15 +1,15 @@
-//! Starts a peer: checks the options, takes the name and the port, and spawns the process and its control process.
+//! Starts a peer: takes the name and the port, and spawns the process and its control process.
 
 use std::fmt;
 use std::future::Future;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-use rand::RngExt;
+use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::sync::oneshot;
@@ -24,14 +24,15 @@ use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use super::life::Life;
 use super::link::Link;
+use super::location::Location;
+use super::own_files;
 use super::peer::Peer;
 use super::readiness::Readiness;
-use super::release;
+use super::resolve;
 use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
-use crate::disk::Device;
 use crate::net;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
@@ -40,7 +41,6 @@ use crate::process::launch;
 use crate::protocol::link::tcp::Listener;
 use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
 use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
-use crate::util::files;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::name::{self, Reservation};
@@ -96,31 +96,18 @@ impl Drop for Unfinished {
     }
 }
 
-pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: bool) -> Start {
+pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) -> Start {
+    let mut options = given.clone();
+    // At once, so that peers get their endpoints in the order of the calls.
+    if let Err(error) = owner.place(&mut options) {
+        return Start::failed(error);
+    }
     Start(Box::pin(async move {
-        options.imply();
         // Not on the I/O thread, since `post_process_args` is code of the user.
-        launch::place(&mut options)?;
-        options.verify()?;
-        if let Some(crashes) = options.crashes.filter(|_| !linked) {
-            return Err(Error::option("crashes", format!("{crashes:?}"), "the peer is not linked to a test")
-                .hint("start it with `ct_peer!`"));
-        }
-        let mut options = options.settled()?;
-        release::build(&mut options).await?;
-        let name = name_of(&options);
-        let files = files::list(&options.files).map_err(|error| invalid_files(&options, error))?;
-        if options.own_dir && options.on.is_none() {
-            let directory = owner.make_dir(&name)?;
-            files::copy(&files, &directory).map_err(|error| invalid_files(&options, error))?;
-            options.current_dir = Some(directory);
-        }
-        let request = launch::request(&options)?;
-        let disk = options.disk.then(|| Device::new(&name, &options, owner.clone())).transpose()?;
+        let launch_spec = resolve::first(given, options, owner, linked).await?;
         let (early, spawned) = oneshot::channel();
-        let starting = owner.starting();
+        let starting = launch_spec.owner.starting();
         io_thread::spawn(async move {
-            let launch_spec = LaunchSpec::new(name, options, request, owner, linked, disk);
             let begun = match begin(&launch_spec, false).await {
                 Ok((current, booted)) => {
                     let handle = Handle::new(launch_spec, current);
@@ -130,7 +117,7 @@ pub(crate) fn start(mut options: StartOptions, owner: Arc<dyn Adopter>, linked: 
                         Err(error) => {
                             drop(unfinished);
                             handle.current().life.wait_gone().await;
-                            leave_host(&handle.launch_spec).await;
+                            leave_host(handle.launch_spec()).await;
                             Err(error)
                         }
                     }
@@ -160,36 +147,6 @@ async fn leave_host(launch_spec: &LaunchSpec) {
     }
 }
 
-fn invalid_files(options: &StartOptions, error: io::Error) -> Error {
-    Error::option("files", format!("{:?}", options.files), error)
-}
-
-/// Copies the files of the peer into its directory on another host, unless they are there since an earlier start.
-async fn copy_files(
-    host: &HostConnection,
-    launch_spec: &LaunchSpec,
-    node: &str,
-    directory: Option<&Path>,
-) -> Result<(), Error> {
-    let options = &launch_spec.options;
-    let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(()) };
-    if launch_spec.copied_to.lock().as_deref() == Some(directory) {
-        return Ok(());
-    }
-    let files = files::list(&options.files).map_err(|error| invalid_files(options, error))?;
-    host.copy_files(&files, directory).await.map_err(|failure| host_failed(failure).on(node))?;
-    *launch_spec.copied_to.lock() = Some(directory.to_owned());
-    Ok(())
-}
-
-fn name_of(options: &StartOptions) -> String {
-    match (&options.name, &options.host) {
-        (Some(name), _) => name.clone(),
-        (None, Some(_)) => name::own_name(),
-        (None, None) => name::random_name(None),
-    }
-}
-
 pub(super) type BootResult = oneshot::Receiver<Result<(), Error>>;
 
 /// Spawns the process and starts its control process. Runs on the I/O thread.
@@ -199,9 +156,9 @@ pub(super) async fn begin(
 ) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
     let mut request = if is_restart { launch_spec.request_again() } else { SpawnRequest::clone(&launch_spec.request) };
     let begun = Instant::now();
-    let LaunchSpec { name, options, kind, .. } = launch_spec;
+    let LaunchSpec { name, label, options, kind, .. } = launch_spec;
     let node = first_name(options, name);
-    let reservation = Reservation::take(name).map_err(|_| name_in_use(name))?;
+    let reservation = Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
     let connected = tokio::select! {
         biased;
         connected = host::connect(name, options) => connected,
@@ -217,14 +174,16 @@ pub(super) async fn begin(
         None => node,
     };
     let listener = listen(options.connection, &node)?;
-    let mut directory = launch_spec.owner.planned_dir(name);
+    let mut directory = launch_spec.owner.planned_dir(label);
     if let Some(host) = &host {
         directory = directory.map(|here| host.directory_for(&here));
-        copy_files(host, launch_spec, &node, directory.as_deref()).await?;
         if options.own_dir {
             request.current_dir.clone_from(&directory);
         }
     }
+    // Only with the reservation: until then, another peer may be running in this directory.
+    let kept = own_files::copy(options, &launch_spec.copied, host.as_ref(), request.current_dir.as_deref()).await;
+    let kept = kept.map_err(|error| error.on(&*node))?;
     let erlang =
         erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
@@ -246,9 +205,10 @@ pub(super) async fn begin(
     let (since, (life, orders)) = (Instant::now(), Life::new());
     let peer = Arc::new(Incarnation {
         identity: Identity {
-            name: Arc::clone(name),
+            name: Arc::clone(label),
             kind: *kind,
             options: Arc::clone(options),
+            given: Arc::clone(&launch_spec.given),
             command_line,
             directory: spec.directory.clone(),
             since,
@@ -262,13 +222,16 @@ pub(super) async fn begin(
             ..Link::default()
         },
         process: Arc::clone(&spawned.process),
-        console: Console::new(Arc::clone(name), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
+        console: Console::new(Arc::clone(label), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
         pause: Default::default(),
         history: Default::default(),
         crash_site: Default::default(),
         erlang,
         owner: launch_spec.owner.clone(),
     });
+    if let Some(kept) = kept {
+        peer.console.note(&kept);
+    }
     let (waiter, result) = match &options.wait_boot {
         WaitBoot::For(timeout) => {
             let (sender, receiver) = oneshot::channel();
@@ -312,10 +275,11 @@ fn name_in_use(name: &str) -> Error {
 
 async fn spawn(
     request: SpawnRequest,
-    LaunchSpec { name, options, kind, .. }: &LaunchSpec,
+    launch_spec: &LaunchSpec,
     node: &str,
     host: Option<&Arc<HostConnection>>,
 ) -> Result<client::Spawned, Error> {
+    let (LaunchSpec { name, options, kind, location, .. }, reserved) = (launch_spec, launch_spec.reserved_name());
     let program = request.program.display().to_string();
     let option = match kind {
         PeerKind::Node | PeerKind::Server => "exec",
@@ -323,8 +287,12 @@ async fn spawn(
         PeerKind::Program | PeerKind::Tool => "program",
     };
     let spawned = match host {
-        Some(host) => host.spawn(request, Some(name), options.own_dir).await,
-        None => client::spawn(request, Some(name)).await,
+        Some(host) => {
+            // Two launchers may lead to the same machine. Its keeper finds that out by the plain name.
+            let is_named = location.as_ref().is_some_and(Location::is_named);
+            host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
+        }
+        None => client::spawn(request, Some(&reserved)).await,
     };
     spawned.map_err(|error| match (error.kind(), host) {
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
@@ -354,13 +322,16 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         None => Connect::StandardIo,
     };
     let keeps_terminal = !options.relays_console() && options.connection != Connection::StandardIo;
+    let mut token = [0; 32];
+    // With one system call; `random` would make one for each byte.
+    UnwrapErr(SysRng).fill_bytes(&mut token);
     BootSpec {
         protocol: PROTOCOL,
         name: String::from(&**name),
         host: options.host.clone(),
         longnames: options.longnames == Some(true),
         origin: name::own(),
-        token: UnwrapErr(SysRng).random(),
+        token,
         connect,
         build: os::build_id(),
         // `verify` has checked that it fits.

@@ -30,7 +30,7 @@ impl BootWaiter {
     }
 
     pub(super) fn succeed(self, peer: &Incarnation) {
-        self.send(&peer.identity.name, Ok(peer.identity.node()));
+        self.send(peer, Ok(peer.identity.node()));
     }
 
     /// `readiness` is the condition that did not hold yet.
@@ -45,14 +45,14 @@ impl BootWaiter {
             outdated: cargo::outdated(&peer.identity.command_line),
         };
         let error = Error::boot_failed(failure).on(peer.identity.node()).output(peer.console.last_lines());
-        self.send(&peer.identity.name, Err(error));
+        self.send(peer, Err(error));
     }
 
-    fn send(self, name: &str, outcome: Result<String, Error>) {
+    fn send(self, peer: &Incarnation, outcome: Result<String, Error>) {
         match self {
             // Fails if the start was dropped, and the peer with it.
             Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
-            Self::Notify(notify) => notify.send(name, outcome),
+            Self::Notify(notify) => notify.send(peer.identity.options.name.as_deref().unwrap_or_default(), outcome),
         }
     }
 }

@@ -233,9 +233,7 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         barriers: Vec::new(),
         command_line: command_line(peer),
         // The name is a part of `node`.
-        options: sanitize::without_cookies(
-            &StartOptions { name: None, ..(*peer.identity.options).clone() }.to_string(),
-        ),
+        options: sanitize::without_cookies(&StartOptions { name: None, ..(*peer.identity.given).clone() }.to_string()),
         network: address::loopback_hint(peer),
         output: peer.console.tail().lines(LINES),
     }

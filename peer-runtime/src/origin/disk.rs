@@ -76,7 +76,7 @@ impl Disk {
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
     pub async fn fill(&self) -> Result<(), Error> {
-        if !self.0.handle.launch_spec.options.fillable {
+        if !self.0.handle.launch_spec().options.fillable {
             return Err(Error::new(ErrorKind::BadOption, "fill", "the node has no disk that can be filled")
                 .on(self.0.node())
                 .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
@@ -107,7 +107,7 @@ impl Disk {
         let _exclusive = Restarting::new(handle)
             .ok_or_else(|| refusal(ErrorKind::NoProcess(None), "a restart or power loss of the node is in progress"))?;
         // The end of the scope waits for this before it removes the directory.
-        let _starting = handle.launch_spec.owner.starting();
+        let _starting = handle.launch_spec().owner.starting();
         handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();
         device.cut_power();
@@ -116,7 +116,7 @@ impl Disk {
         if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
             return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));
         }
-        let _name = Reservation::take(self.0.name())
+        let _name = Reservation::take(&handle.launch_spec().reserved_name())
             .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken its name and directory"))?;
         let loss = device.lose_power().await.map_err(self.failed(POWER_OFF))?;
         current.console.note(&loss.to_string());
@@ -128,7 +128,7 @@ impl Disk {
     }
 
     fn device(&self, operation: &str) -> Result<&Device, Error> {
-        self.0.handle.launch_spec.disk.as_ref().ok_or_else(|| {
+        self.0.handle.launch_spec().disk.as_ref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
                 .on(self.0.node())
                 .hint("add `disks` to `#[peer_test]`, or `disk: true` to `ct_peer!`")

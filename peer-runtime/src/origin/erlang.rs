@@ -14,6 +14,6 @@ mod tunnel;
 
 pub(super) use connection::attach;
 pub use eval::Eval;
-pub(super) use prepare::prepare;
+pub(super) use prepare::{prepare, verify};
 pub(super) use stacks::places;
 pub(super) use tunnel::attach as attach_tunnel;

@@ -12,6 +12,9 @@ use tokio::sync::broadcast;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
+use super::labels::Labels;
+use super::location::Location;
+use super::own_files::Copied;
 use super::spool::Spool;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
@@ -19,11 +22,7 @@ use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::Error;
 use crate::disk::Device;
 use crate::process::client::SpawnRequest;
-use crate::process::launch;
 use crate::util::mutex::Mutex;
-
-/// How many exits of one peer wait for a listener that is busy.
-const EXITS: usize = 8;
 
 /// An owner that keeps its peers, so that it can end them.
 pub(crate) trait Adopter: Owner {
@@ -33,13 +32,18 @@ pub(crate) trait Adopter: Owner {
     /// Completes when the scope ends.
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
-    /// The directory of the peer `name`, whether it exists or not. `None` if the scope has ended.
-    fn planned_dir(&self, name: &str) -> Option<PathBuf>;
+    /// Gives the peer an endpoint if the scope has a network, and refuses options that do not work there.
+    fn place(&self, options: &mut StartOptions) -> Result<(), Error>;
 
-    fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
+    fn labels(&self) -> &Labels;
+
+    /// The directory of the peer with this label, whether it exists or not. `None` if the scope has ended.
+    fn planned_dir(&self, label: &str) -> Option<PathBuf>;
+
+    fn make_dir(&self, label: &str) -> Result<PathBuf, Error>;
 
     /// Like [`make_dir`](Self::make_dir), by a path that leaves room for a Unix socket.
-    fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
+    fn make_short_dir(&self, label: &str) -> Result<PathBuf, Error>;
 
     /// Keeps `peer`, unless it already does. Fails if the scope has ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
@@ -49,51 +53,34 @@ pub(crate) trait Adopter: Owner {
 #[derive(Clone)]
 pub(super) struct LaunchSpec {
     pub(super) name: Arc<str>,
+    /// Its name in its scope: in the console, at barriers, and as a directory.
+    pub(super) label: Arc<str>,
+    /// `None` on this machine.
+    pub(super) location: Option<Location>,
     pub(super) kind: PeerKind,
-    /// The options, with the name of the peer.
+    /// The options that the user has set. Reports list these.
+    pub(super) given: Arc<StartOptions>,
+    /// `given` with the name, host and endpoint that the peer got. They start the same peer again.
+    pub(super) repeatable: Arc<StartOptions>,
+    /// The options in effect, with all that the start has derived, such as the path of `own_dir`.
     pub(super) options: Arc<StartOptions>,
     pub(super) request: Arc<SpawnRequest>,
     /// The origin's directory at the first start.
-    directory: Option<Arc<Path>>,
+    pub(super) directory: Option<Arc<Path>>,
     pub(super) command_line: Arc<[OsString]>,
     pub(super) owner: Arc<dyn Adopter>,
     pub(super) linked: bool,
     pub(super) disk: Option<Device>,
-    /// The directory on another host that has the peer's files.
-    pub(super) copied_to: Arc<Mutex<Option<PathBuf>>>,
+    pub(super) copied: Arc<Mutex<Copied>>,
     pub(super) spool: Arc<Mutex<Spool>>,
     /// Announces the unexpected exits of all its processes.
     pub(super) exits: broadcast::Sender<Arc<UnexpectedExit>>,
 }
 
 impl LaunchSpec {
-    pub(super) fn new(
-        name: String,
-        mut options: StartOptions,
-        request: SpawnRequest,
-        owner: Arc<dyn Adopter>,
-        linked: bool,
-        disk: Option<Device>,
-    ) -> Self {
-        options.name = Some(name.clone());
-        let command_line = launch::command_line(&request).into();
-        // If it is unknown, a restart uses the current directory.
-        let directory = std::env::current_dir().ok().map(Into::into);
-        let (options, request) = (Arc::new(options), Arc::new(request));
-        Self {
-            name: name.into(),
-            kind: PeerKind::of(&options),
-            exits: broadcast::channel(EXITS).0,
-            options,
-            request,
-            directory,
-            command_line,
-            owner,
-            linked,
-            disk,
-            copied_to: Arc::default(),
-            spool: Arc::default(),
-        }
+    /// The name that no other peer may have while this one runs.
+    pub(super) fn reserved_name(&self) -> String {
+        self.location.as_ref().map_or_else(|| self.name.to_string(), |location| location.qualify(&self.name))
     }
 
     /// The request of a restart. It uses the same directory, even if the origin has changed its own.
@@ -109,9 +96,31 @@ impl LaunchSpec {
 /// Runs after a restart. The error is a text.
 pub(crate) type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
+/// A launch specification, and the one that has replaced it. All stay, since [`Peer::options`](crate::Peer::options)
+/// lends them for as long as the handle lives.
+struct Revision {
+    launch_spec: LaunchSpec,
+    next: OnceLock<Box<Self>>,
+}
+
+impl Revision {
+    fn newest(&self) -> &Self {
+        std::iter::successors(Some(self), |revision| Some(revision.next.get()?)).last().unwrap_or(self)
+    }
+}
+
+/// Without recursion, which a long chain would not survive.
+impl Drop for Revision {
+    fn drop(&mut self) {
+        while let Some(mut next) = self.next.take() {
+            self.next = std::mem::take(&mut next.next);
+        }
+    }
+}
+
 /// What all clones of a [`Peer`](crate::Peer) share.
 pub(crate) struct Handle {
-    pub(super) launch_spec: LaunchSpec,
+    first: Revision,
     current: Mutex<Arc<Incarnation>>,
     restarting: AtomicBool,
     pub(super) after_restart: OnceLock<AfterRestart>,
@@ -120,11 +129,21 @@ pub(crate) struct Handle {
 impl Handle {
     pub(super) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
         Arc::new(Self {
-            launch_spec,
+            first: Revision { launch_spec, next: OnceLock::new() },
             current: Mutex::new(current),
             restarting: AtomicBool::new(false),
             after_restart: OnceLock::new(),
         })
+    }
+
+    /// How the next restart starts the peer.
+    pub(super) fn launch_spec(&self) -> &LaunchSpec {
+        &self.first.newest().launch_spec
+    }
+
+    /// Replaces the launch specification. Call it only while holding [`Restarting`].
+    pub(super) fn revise(&self, launch_spec: LaunchSpec) {
+        self.first.newest().next.get_or_init(|| Box::new(Revision { launch_spec, next: OnceLock::new() }));
     }
 
     pub(super) fn current(&self) -> Arc<Incarnation> {
@@ -138,7 +157,8 @@ impl Handle {
     }
 
     pub(super) fn adopt(self: &Arc<Self>) -> Result<(), Error> {
-        self.launch_spec.owner.adopt(self, self.launch_spec.linked)
+        let LaunchSpec { owner, linked, .. } = self.launch_spec();
+        owner.adopt(self, *linked)
     }
 }
 

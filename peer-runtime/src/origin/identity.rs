@@ -15,9 +15,13 @@ use crate::util::timeouts::HALT;
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Identity {
+    /// The label of the peer: its name, with its host if another peer of the scope has the same name.
     pub(crate) name: Arc<str>,
     pub(crate) kind: PeerKind,
+    /// The options in effect.
     pub(super) options: Arc<StartOptions>,
+    /// The options that the user has set.
+    pub(super) given: Arc<StartOptions>,
     pub(super) command_line: Arc<[OsString]>,
     /// The path of its own directory, on its host.
     pub(super) directory: Option<OsString>,

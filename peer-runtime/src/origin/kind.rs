@@ -2,7 +2,7 @@
 
 use crate::api::options::StartOptions;
 
-/// What runs in the process of a peer. The options decide it once, at the first start.
+/// What runs in the process of a peer. The options decide it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerKind {
     /// A node that runs the executable of its origin, without `main`.

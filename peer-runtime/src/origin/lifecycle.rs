@@ -1,4 +1,4 @@
-//! Stops, kills, signals, pauses, resumes and restarts the process of a peer.
+//! Stops, kills, signals, pauses and resumes the process of a peer.
 
 use std::fmt;
 use std::future::Future;
@@ -9,12 +9,11 @@ use std::task::{Context, Poll};
 
 use rustix::io::Errno;
 
-use super::handle::{AfterRestart, Restarting};
+use super::address;
 use super::incarnation::Incarnation;
 use super::life::Status;
 use super::peer::Peer;
 use super::state_machine::Request;
-use super::{address, boot};
 use crate::api::options::Signal;
 use crate::api::verdict::{Cause, Ending, Observation};
 use crate::diag::error::{Error, ErrorKind};
@@ -194,73 +193,7 @@ impl Peer {
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         change(self.current(), false)
     }
-
-    /// Restarts the peer with the same name, options and directory. If it still runs, it is stopped as its option
-    /// `shutdown` says. Then another process starts, and every clone of this handle refers to that process. OTP has no
-    /// such function.
-    ///
-    /// `wait_boot` applies again, and a [`WaitBoot::Notify`](crate::WaitBoot::Notify) notifies of this boot, too. Calls
-    /// in flight and waits for [`gone`](Self::gone) end with the old process, and so do addresses of its mailboxes.
-    /// Messages to mailboxes by name reach the new process. If the future is dropped, the restart continues.
-    ///
-    /// # Errors
-    /// The same as [`start`](crate::start): the peer is then down, and can be restarted. `is_noproc` if another restart
-    /// of it is in progress; `is_noscope` if its scope has ended, and then the peer does not change; `is_returned` if
-    /// the `each` function of the test failed.
-    ///
-    /// ```
-    /// use peer::prelude::*;
-    /// #[remote]
-    /// fn pid() -> u32 { std::process::id() }
-    /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
-    /// let (node, before) = (peer.node(), peer.call(pid, ()).await?);
-    /// peer.kill().await?;
-    /// peer.restart().await?;
-    /// assert_ne!(peer.call(pid, ()).await?, before);
-    /// assert_eq!(peer.node(), node);
-    /// # peer.stop().await?; Ok(()) }
-    /// ```
-    pub fn restart(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        let peer = self.clone();
-        async move {
-            let Some(restarting) = Restarting::new(&peer.handle) else {
-                let what = "another restart of the node is in progress";
-                return Err(peer.current().error(ErrorKind::NoProcess(None), RESTART, what).hint(
-                    "wait for it to \
-                    finish",
-                ));
-            };
-            // On the I/O thread, so that the restart continues if this future is dropped.
-            let (handle, old) = (Arc::clone(&peer.handle), peer.current());
-            let restarted = io_thread::run(async move {
-                let restarted = restart(&peer).await;
-                drop(restarting);
-                restarted
-            });
-            restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
-                // The error of a boot is about the new process. It says nothing about the end of the old one.
-                let current = handle.current();
-                if !Arc::ptr_eq(&current, &old) {
-                    current.observe(Observation::Error);
-                }
-            })?;
-            let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
-            // Not on the I/O thread, since it may need the runtime of the test.
-            prepare().await.map_err(|problem| {
-                let what = format!("the node started, but its `each` function failed: {problem}");
-                handle.current().error(ErrorKind::Returned, RESTART, what)
-            })
-        }
-    }
-
-    /// Sets what runs after each restart. Only the first call has an effect.
-    pub(crate) fn after_restart(&self, prepare: AfterRestart) {
-        let _ = self.handle.after_restart.set(prepare);
-    }
 }
-
-const RESTART: &str = "restart";
 
 /// The error of `operation` for a peer that is down or stopping.
 fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
@@ -292,39 +225,8 @@ async fn went_down(peer: &Incarnation, operation: &str) -> Error {
     peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
 }
 
-fn io_thread_ended(operation: &str) -> Error {
+pub(super) fn io_thread_ended(operation: &str) -> Error {
     Error::new(ErrorKind::Io, operation, "the I/O thread has finished")
-}
-
-async fn restart(peer: &Peer) -> Result<(), Error> {
-    let handle = &peer.handle;
-    let launch_spec = &handle.launch_spec;
-    // The end of the scope waits for this as for a start, and then finds the new process.
-    let starting = launch_spec.owner.starting();
-    // Before anything ends, and again after each wait, since the scope may have ended.
-    handle.adopt()?;
-    let old = peer.current();
-    // Fails if it is stopping or down.
-    let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
-    old.life.wait_gone().await;
-    let before = old.identity.os_pid();
-    drop(old);
-    handle.adopt()?;
-    let (current, booted) = boot::begin(launch_spec, true).await?;
-    current.console.note(&format!("restarted by `restart`; the old os pid was {before}"));
-    handle.replace(current);
-    if let Err(error) = handle.adopt() {
-        let current = peer.current();
-        // Fails if the end of the scope has already ended it.
-        let _ = current.life.request_stop(Request::Abandon(Reason::ScopeEnded));
-        current.life.wait_gone().await;
-        return Err(error);
-    }
-    drop(starting);
-    match booted {
-        Some(booted) => booted.await.map_err(|_| io_thread_ended(RESTART))?,
-        None => Ok(()),
-    }
 }
 
 async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {

@@ -190,7 +190,7 @@ impl Peer {
     /// In the barriers of a group the origin takes no part, since several tests may share the nodes. It does if all
     /// participants use [`Barrier::parties`].
     pub fn barrier(&self, name: &str) -> Barrier {
-        Barrier::new(name, Ok(self.handle.launch_spec.owner.clone()))
+        Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
 
     /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
@@ -235,7 +235,7 @@ impl Peer {
 
     /// Returns the name of the node, the part before `@`.
     pub fn name(&self) -> &str {
-        &self.handle.launch_spec.name
+        &self.handle.launch_spec().name
     }
 
     /// Returns the directory of the peer: what [`priv_dir`](crate::priv_dir) returns in it, and where it works with
@@ -255,7 +255,7 @@ impl Peer {
             let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
             return Err(Error::new(crate::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
-        self.handle.launch_spec.owner.make_short_dir(self.name())
+        self.handle.launch_spec().owner.make_short_dir(self.label())
     }
 
     /// Returns the port with this name, from the `ports` of `#[peer_test]` or [of the start](StartOptions::ports). It
@@ -268,14 +268,25 @@ impl Peer {
         self.options().ports.get(name)
     }
 
-    /// Returns the options that the peer was started with, its name included.
+    /// Returns the options that the peer was started with, or those of the last [`restart_with`](Self::restart_with).
+    /// They include its name, and the host or endpoint that it got. A clone of them can be started again.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let old = peer::start(StartOptions::new().own_dir(true)).await?;
+    /// old.stop().await?;
+    /// let new = peer::start(old.options().clone().arg("--recover")).await?;
+    /// assert_eq!(new.priv_dir()?, old.priv_dir()?);
+    /// # new.stop().await?; Ok(()) }
+    /// ```
     pub fn options(&self) -> &StartOptions {
-        &self.handle.launch_spec.options
+        &self.handle.launch_spec().repeatable
     }
 
-    /// Returns the command line that the peer was started with.
+    /// Returns the command line that its [`options`](Self::options) result in.
     pub fn command_line(&self) -> &[OsString] {
-        &self.handle.launch_spec.command_line
+        &self.handle.launch_spec().command_line
     }
 
     /// Returns the id of the node's operating-system process, or `None` if the node runs on another host or in a
@@ -440,6 +451,16 @@ impl Peer {
         vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
     }
 
+    /// Its name in its scope, which has its host if another peer has the same name.
+    pub(crate) fn label(&self) -> &str {
+        &self.handle.launch_spec().label
+    }
+
+    #[cfg(feature = "faults")]
+    pub(crate) fn has_disk(&self) -> bool {
+        self.handle.launch_spec().disk.is_some()
+    }
+
     /// The current process of the peer, which a restart replaces.
     pub(crate) fn current(&self) -> Arc<Incarnation> {
         self.handle.current()
@@ -448,7 +469,7 @@ impl Peer {
     /// Receives the unexpected exits of this peer from now on, across its restarts.
     #[cfg(feature = "faults")]
     pub(crate) fn exits(&self) -> tokio::sync::broadcast::Receiver<Arc<crate::api::unexpected_exit::UnexpectedExit>> {
-        self.handle.launch_spec.exits.subscribe()
+        self.handle.launch_spec().exits.subscribe()
     }
 
     pub(crate) fn from_handle(handle: Arc<Handle>) -> Self {

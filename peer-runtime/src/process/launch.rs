@@ -15,7 +15,7 @@ pub(crate) mod proxy_shell;
 
 #[cfg(hosts)]
 pub(crate) use host::{Executable, NEEDS, NOT_REMOVED, connector, sets_directory, sets_variable};
-pub(crate) use placement::{PLACEMENT, is_placed, place};
+pub(crate) use placement::{PLACEMENT, is_placed, may_be_placed, place};
 #[cfg(feature = "test")]
 pub(crate) use placement::{machines, problem};
 

@@ -11,10 +11,11 @@ use super::handle::Scope;
 use super::{program, route, survivors};
 use crate::api::barrier::{Arrival, BarrierGate, Who};
 use crate::api::observation;
+use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
 use crate::api::verdict::Observation;
 use crate::diag::error::Error;
-use crate::origin::{Adopter, Handle, Peer};
+use crate::origin::{Adopter, Handle, Labels, Peer};
 
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {
@@ -88,6 +89,14 @@ impl Adopter for Scope {
 
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(self.0.peers.until_ended())
+    }
+
+    fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
+        self.network().place(options)
+    }
+
+    fn labels(&self) -> &Labels {
+        &self.0.labels
     }
 
     fn planned_dir(&self, name: &str) -> Option<PathBuf> {

@@ -24,7 +24,7 @@ use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
 use crate::net::ScopeNetwork;
 use crate::node;
-use crate::origin::{self, Peer, Snapshot, Start};
+use crate::origin::{self, Labels, Peer, Snapshot, Start};
 use crate::process::host::Stay;
 use crate::resources::Resources;
 use crate::util::bounded_log::BoundedLog;
@@ -69,6 +69,7 @@ pub struct Scope(pub(super) Arc<Shared>);
 pub(super) struct Shared {
     name: String,
     pub(super) peers: Arc<Peers>,
+    pub(super) labels: Labels,
     pub(super) mailboxes: Arc<Mailboxes>,
     barriers: Arc<Barriers>,
     pub(super) console: Arc<Console>,
@@ -118,6 +119,7 @@ impl Scope {
         Self(Arc::new(Shared {
             name,
             peers,
+            labels: Labels::default(),
             mailboxes,
             barriers,
             console: Arc::new(console),
@@ -155,8 +157,8 @@ impl Scope {
         self.0.listener.is_some()
     }
 
-    pub(super) fn start(&self, mut options: StartOptions, linked: bool) -> Start {
-        if let Err(error) = self.check("starting a peer").and_then(|()| self.network().place(&mut options)) {
+    pub(super) fn start(&self, options: StartOptions, linked: bool) -> Start {
+        if let Err(error) = self.check("starting a peer") {
             return Start::failed(error);
         }
         origin::start(options, Arc::new(self.clone()), linked)

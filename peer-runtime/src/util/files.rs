@@ -1,8 +1,10 @@
-//! The files that a peer finds in its own directory: which they are, and how they get there on this machine.
+//! The files that a peer finds in its own directory: which they are, and how they get there.
 
+use std::collections::HashSet;
 use std::ffi::OsString;
-use std::fs;
-use std::io;
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -27,6 +29,8 @@ pub(crate) fn is_log(path: &Path) -> bool {
 pub(crate) struct CopiedFile {
     pub(crate) from: PathBuf,
     pub(crate) to: PathBuf,
+    /// Whether it is created if it is missing.
+    pub(crate) adds: bool,
 }
 
 /// Lists `paths`, and all files below those that are directories. The error names the path that cannot be read.
@@ -36,6 +40,11 @@ pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Vec<CopiedFile>> {
         add(path, Path::new(path.file_name().unwrap_or_default()), &mut files)
             .map_err(|error| with_path(path, &error))?;
     }
+    // Of two files with the same path, the later one counts.
+    let mut seen = HashSet::new();
+    files.reverse();
+    files.retain(|file| seen.insert(file.to.clone()));
+    files.reverse();
     Ok(files)
 }
 
@@ -46,7 +55,7 @@ fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>) -> io::Result<()> {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
     }
     if found.is_file() {
-        files.push(CopiedFile { from: from.to_owned(), to: to.to_owned() });
+        files.push(CopiedFile { from: from.to_owned(), to: to.to_owned(), adds: true });
         return Ok(());
     }
     for entry in fs::read_dir(from)? {
@@ -59,14 +68,64 @@ fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>) -> io::Result<()> {
     Ok(())
 }
 
-/// Copies the files into `directory`.
-pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<()> {
-    for CopiedFile { from, to } in files {
-        let to = directory.join(to);
-        let copied = to.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::copy(from, &to));
-        copied.map_err(|error| with_path(from, &error))?;
+/// What has become of a file for the directory of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Placed {
+    /// The directory has a file with this content.
+    Equal,
+    /// The directory has something else at this path, which stays.
+    Different,
+    /// It is missing, and was not to be added.
+    Missing,
+}
+
+/// Copies the files into `directory`, and overwrites none.
+pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
+    let copy = |CopiedFile { from, to, adds }: &CopiedFile| {
+        let mut file = File::open(from)?;
+        let modes = Modes { file: file.metadata()?.mode(), directories: 0o777 };
+        place(&mut file, &directory.join(to), adds.then_some(modes))
+    };
+    files.iter().map(|file| copy(file).map_err(|error| with_path(&file.from, &error))).collect()
+}
+
+/// The permissions of a new file, and of the new directories above it.
+#[derive(Clone, Copy)]
+pub(crate) struct Modes {
+    pub(crate) file: u32,
+    pub(crate) directories: u32,
+}
+
+/// Compares `content` with what is at `path`. If nothing is there, and `new` is set, creates the file.
+pub(crate) fn place(content: &mut impl Read, path: &Path, new: Option<Modes>) -> io::Result<Placed> {
+    let modes = match (fs::symlink_metadata(path).map_err(|error| (error.kind(), error)), new) {
+        (Err((ErrorKind::NotFound, _)), Some(modes)) => modes,
+        (Err((ErrorKind::NotFound, _)), None) => return Ok(Placed::Missing),
+        // Opening a fifo would block. A file that cannot be read counts as different.
+        (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => return Ok(Placed::Equal),
+        (Ok(_) | Err((ErrorKind::NotADirectory, _)), _) => return Ok(Placed::Different),
+        (Err((_, error)), _) => return Err(error),
+    };
+    if let Some(parent) = path.parent() {
+        DirBuilder::new().recursive(true).mode(modes.directories).create(parent)?;
     }
-    Ok(())
+    let mut file = File::options().write(true).create_new(true).mode(modes.file).open(path)?;
+    let written = io::copy(content, &mut file).and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
+    // The next start would keep a part of the file. If the removal fails, too, the first error says more.
+    written.map(|()| Placed::Equal).inspect_err(|_| drop(fs::remove_file(path)))
+}
+
+fn is_equal(content: &mut dyn Read, path: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (BufReader::new(content), BufReader::new(File::open(path)?));
+    loop {
+        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let length = left.len().min(right.len());
+        if length == 0 || left[..length] != right[..length] {
+            return Ok(left.is_empty() && right.is_empty());
+        }
+        one.consume(length);
+        other.consume(length);
+    }
 }
 
 /// Adds the path of a file to an error about it.

@@ -99,7 +99,8 @@ async fn behind_shims() -> peer::Result {
     let node = ct_peer!({ erlang: Erlang::new().elixir(), connection: Connection::Distribution }).await?;
     let release: String = node.eval("System.otp_release()").await?;
     let selected = ct_peer!({ erlang: Erlang::new(), release: release }).await?;
-    says(selected.options(), &["installs/erlang/1.0"]);
+    says(selected.command_line()[0].display(), &["installs/erlang/1.0"]);
+    assert!(!selected.options().to_string().contains("install"));
     Ok(())
 }
 
@@ -118,5 +119,19 @@ async fn shims_of_a_version_manager_work() -> peer::Result {
     let path = format!("{}/shims:{}", home.display(), std::env::var("PATH")?);
     let mut test = command(std::env::current_exe()?);
     run(test.args(["--ignored", "behind_shims"]).env("HOME", home).env("PATH", path)).passed().says(&["1 passed"]);
+    Ok(())
+}
+
+#[peer_test]
+async fn a_node_starts_again_with_other_options() -> peer::Result {
+    const ARGUMENTS: &str = "[list_to_binary(A) || A <- init:get_plain_arguments()]";
+    let old = peer::start_link(erlang(Connection::Distribution).own_dir(true).arg("bootstrap")).await?;
+    let node = old.node();
+    old.restart_with(old.options().clone().args(["join"])).await?;
+    assert_eq!(old.eval::<Vec<String>>(ARGUMENTS).timeout(support::DEADLINE).await?, ["join"]);
+    old.stop().await?;
+    let new = peer::start_link(old.options().clone().arg("again")).await?;
+    assert_eq!(new.eval::<Vec<String>>(ARGUMENTS).timeout(support::DEADLINE).await?, ["join", "again"]);
+    assert_eq!((old.node(), new.node()), (node.clone(), node));
     Ok(())
 }

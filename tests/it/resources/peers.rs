@@ -24,7 +24,8 @@ async fn each_peer_works_in_its_own_directory_over_restarts() -> peer::Result {
             assert_eq!(peer.call(folder, ()).await?, own);
             assert_eq!(peer.call(priv_dir, ()).await?.canonicalize()?, own);
             assert_eq!(mode(&own), 0o700);
-            says(peer.options(), &["own_dir: true", &format!("current_dir: {own:?}")]);
+            let options = peer.options().to_string();
+            assert!(options.contains("own_dir: true") && !options.contains("current_dir"), "{options}");
             peer.call(write, ("data".to_owned(), peer.name().to_owned())).await?;
         }
         for peer in [&one, &other] {

@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 
 use tokio::task::JoinHandle;
 
+use crate::api::options::StartOptions;
 use crate::diag::error::Error;
 use crate::origin::connection::ConnectionContext;
 use crate::origin::erlang_peer::ErlangPeer;
@@ -13,6 +14,10 @@ use crate::origin::incarnation::Incarnation;
 use crate::process::client::SpawnRequest;
 use crate::protocol::link::tcp::Listener;
 use crate::util::timeouts::Deadline;
+
+pub(super) fn verify(_: &str, _: &StartOptions) -> Result<(), Error> {
+    Ok(())
+}
 
 pub(super) async fn prepare(_: &LaunchSpec, _: Option<&Listener>, _: &mut SpawnRequest) -> Result<ErlangPeer, Error> {
     Ok(ErlangPeer)

@@ -1,7 +1,7 @@
 //! What precedes the spawn of an Erlang node, and of a Rust node that joins a cluster.
 
 use super::{distribution, setup};
-use crate::api::options::Connection;
+use crate::api::options::{Connection, StartOptions};
 use crate::diag::error::Error;
 use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
@@ -11,33 +11,44 @@ use crate::process::launch::erlang::{Origin, Start};
 use crate::protocol::link::tcp::Listener;
 use crate::util::mutex::Mutex;
 
+fn is_distributed(options: &StartOptions) -> bool {
+    options.connection == Connection::Distribution
+        || options.erlang.as_ref().is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
+}
+
+/// Refuses a node that cannot join the cluster that its options ask for.
+pub(in crate::origin) fn verify(name: &str, options: &StartOptions) -> Result<(), Error> {
+    if !is_distributed(options) && options.erlang.as_ref().is_none_or(|erlang| erlang.cluster.is_none()) {
+        return Ok(());
+    }
+    if options.endpoint().is_some() {
+        return Err(Error::bad_option("a peer in a `network` cannot join the Erlang cluster of its origin".to_owned())
+            .hint("start `erl -sname NAME` as a `program`, or add the option `network: None`"));
+    }
+    if !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
+        let problem = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
+        return Err(Error::option("name", name, problem));
+    }
+    Ok(())
+}
+
 /// Finds the cluster of a node, and completes the command line of an Erlang node.
 pub(in crate::origin) async fn prepare(
     launch_spec: &LaunchSpec,
     listener: Option<&Listener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
-    let LaunchSpec { name, options, .. } = launch_spec;
+    let LaunchSpec { name, label, options, .. } = launch_spec;
     let is_control = options.connection == Connection::Distribution;
     let erlang = options.erlang.as_ref();
     let is_here = launch::erlang::launcher(options).is_none();
     let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
-    let is_distributed = is_control || cookie.is_some() || erlang.is_some_and(|erlang| erlang.is_distributed);
-    if options.endpoint().is_some() && (is_distributed || erlang.is_some_and(|erlang| erlang.cluster.is_some())) {
-        return Err(Error::bad_option("a peer in a `network` cannot join the Erlang cluster of its origin".to_owned())
-            .hint("start `erl -sname NAME` as a `program`, or add the option `network: None`"));
-    }
+    let is_distributed = is_distributed(options);
     let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
     let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
         None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),
         member => member,
     };
-    if (is_distributed || member.is_some())
-        && !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
-    {
-        let problem = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
-        return Err(Error::option("name", name, problem));
-    }
     let control = member.as_ref().filter(|_| is_control).map(|member| (member.clone(), member.process()));
     let Some(erlang) = erlang else {
         return Ok(ErlangPeer { control: Mutex::new(control), ..ErlangPeer::default() });
@@ -48,7 +59,7 @@ pub(in crate::origin) async fn prepare(
         *request = Start { name, ..Start::default() }.request(request);
         return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
     }
-    let directory = launch_spec.owner.make_dir(name)?;
+    let directory = launch_spec.owner.make_dir(label)?;
     // That of an earlier process stays.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
     let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::api::ip::HostAddress;
 use crate::api::options::StartOptions;
 use crate::diag::error::{HostFailure, HostProblem};
 use crate::process::client::{self, SpawnRequest, Spawned};
-use crate::util::files::{CopiedFile, FetchedFile};
+use crate::util::files::{CopiedFile, FetchedFile, Placed};
 
 #[derive(Debug)]
 pub(crate) enum HostConnection {}
@@ -27,7 +27,7 @@ impl HostConnection {
         match *self {}
     }
 
-    pub(crate) async fn copy_files(&self, _: &[CopiedFile], _: &Path) -> Result<(), HostFailure> {
+    pub(crate) async fn copy_files(&self, _: &[CopiedFile], _: &Path) -> Result<Vec<Placed>, HostFailure> {
         match *self {}
     }
 

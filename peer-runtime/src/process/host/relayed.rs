@@ -7,6 +7,7 @@ mod files;
 mod greeting;
 mod launcher;
 mod network;
+mod new_file;
 mod portable;
 mod programs;
 mod registry;

@@ -65,6 +65,11 @@ pub(crate) fn is_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
 }
 
+/// Whether the variable may have chosen this host, whatever arguments the test has added.
+pub(crate) fn may_be_placed(host: &Host) -> bool {
+    HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
+}
+
 /// Sets the host of a peer. Programs, and nodes that need this machine, stay here.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);

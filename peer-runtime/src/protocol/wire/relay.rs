@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::keeper::{ProcessEvent, ProcessRequest};
 use crate::os::crash_notice::CrashReport;
-use crate::util::files::FetchedFile;
+use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
@@ -61,11 +61,13 @@ pub(crate) enum ToRelay {
         directory: OsString,
         keeps: bool,
     },
-    /// A new file. Its content is the input of the process `number`, which does not exist. Answered with `Written`.
+    /// A file, which overwrites none. Its content is the input of the process `number`, which does not exist. Answered
+    /// with `Written`.
     File {
         number: u64,
         path: OsString,
-        mode: u32,
+        /// Its permissions; `None` if it is only compared with the file that is there.
+        mode: Option<u32>,
     },
     /// Asks for the files in the directory of a node. Answered with `Fetched`.
     Fetch {
@@ -119,7 +121,7 @@ pub(crate) enum FromRelay {
     /// The answer to `File`: an error as text if it is not complete.
     Written {
         number: u64,
-        outcome: Result<(), String>,
+        outcome: Result<Placed, String>,
     },
     Fetched {
         number: u64,

@@ -29,7 +29,7 @@ use crate::protocol::link::reader::Reader;
 use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{ProcessEvent, ProcessRequest};
 use crate::protocol::wire::relay::{FarSpawn, FarSpawnFailure, FromRelay, Pipe, PipeId, RelayHello, ToRelay};
-use crate::util::files::{self, CopiedFile, FetchedFile};
+use crate::util::files::{self, CopiedFile, FetchedFile, Placed};
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
@@ -165,22 +165,22 @@ impl HostConnection {
         Path::new(&self.hello.directory).join(of_scope).join(here.file_name().unwrap_or_default())
     }
 
-    /// Copies files into the directory of a node there.
-    pub(crate) async fn copy_files(&self, files: &[CopiedFile], directory: &Path) -> Result<(), HostFailure> {
+    /// Copies files into the directory of a node there, and overwrites none.
+    pub(crate) async fn copy_files(&self, files: &[CopiedFile], directory: &Path) -> Result<Vec<Placed>, HostFailure> {
         let copied = self.try_copy_files(files, directory).await;
         copied.map_err(|error| self.failed(HostProblem::Copy { kind: error.kind(), error: error.to_string() }))
     }
 
-    async fn try_copy_files(&self, files: &[CopiedFile], directory: &Path) -> io::Result<()> {
+    async fn try_copy_files(&self, files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
         let mut transfer = self.files.begin(&self.trunk);
-        for CopiedFile { from, to } in files {
+        for CopiedFile { from, to, adds } in files {
             let path = from.clone();
             // Not on the I/O thread: it may be large.
             let read = tokio::task::spawn_blocking(move || Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)));
             let read = read.await.map_err(io::Error::other).and_then(|read: io::Result<_>| read);
             let (mode, content) = read.map_err(|error| files::with_path(from, &error))?;
             let number = self.next.fetch_add(1, Ordering::Relaxed);
-            transfer.add(number, directory.join(to), mode, &content).await?;
+            transfer.add(number, directory.join(to), adds.then_some(mode), &content).await?;
         }
         transfer.finish().await
     }

@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -132,14 +131,6 @@ pub(super) async fn keep_build_cached() {
         // Not on the I/O thread: a file server may be slow. After an error, the next turn tries again.
         let _ = tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty())).await;
     }
-}
-
-/// Creates a file with its directories, which are as private as those of this module.
-pub(super) fn create_file(path: &Path, mode: u32) -> io::Result<File> {
-    if let Some(parent) = path.parent() {
-        DirBuilder::new().recursive(true).mode(secure_dir::MODE).create(parent)?;
-    }
-    File::options().write(true).create(true).truncate(true).mode(mode).open(path)
 }
 
 fn not_made(path: &Path, error: &io::Error) -> io::Error {

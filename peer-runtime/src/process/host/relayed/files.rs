@@ -9,9 +9,10 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::trunk::Trunk;
 use crate::protocol::wire::relay::{Pipe, PipeId, ToRelay, WINDOW};
+use crate::util::files::Placed;
 use crate::util::mutex::Mutex;
 
-type Written = Result<(), String>;
+type Written = Result<Placed, String>;
 
 #[derive(Debug, Default)]
 pub(super) struct Files(Mutex<HashMap<u64, oneshot::Sender<Written>>>);
@@ -43,8 +44,8 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    /// Sends a file to the path `to` there. `number` is free for it.
-    pub(super) async fn add(&mut self, number: u64, to: PathBuf, mode: u32, content: &[u8]) -> io::Result<()> {
+    /// Sends a file to the path `to` there. `number` is free for it. Without a `mode`, it is only compared.
+    pub(super) async fn add(&mut self, number: u64, to: PathBuf, mode: Option<u32>, content: &[u8]) -> io::Result<()> {
         let (sender, answer) = oneshot::channel();
         self.files.0.lock().insert(number, sender);
         self.answers.push(answer);
@@ -54,11 +55,12 @@ impl Transfer<'_> {
     }
 
     /// Waits until all files are written.
-    pub(super) async fn finish(self) -> io::Result<()> {
+    pub(super) async fn finish(self) -> io::Result<Vec<Placed>> {
+        let mut all = Vec::new();
         for answer in self.answers {
-            answer.await.map_err(|_| lost())?.map_err(io::Error::other)?;
+            all.push(answer.await.map_err(|_| lost())?.map_err(io::Error::other)?);
         }
-        Ok(())
+        Ok(all)
     }
 }
 

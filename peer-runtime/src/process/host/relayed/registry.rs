@@ -21,30 +21,19 @@ const DISCONNECT: Duration = Duration::from_secs(2);
 
 type Connected = Result<Arc<HostConnection>, HostFailure>;
 
-/// A host, with the options of the peer if each peer has a host of its own: they are the same after a restart.
-#[derive(Clone, Debug)]
+/// A host, with the serial number of the peer if each peer has a host of its own.
+#[derive(Clone, Debug, PartialEq)]
 struct Key {
     host: Host,
-    peer: Option<Arc<StartOptions>>,
+    peer: Option<u64>,
 }
 
 impl Key {
     /// `None` if the peer runs on this machine.
     fn of(options: &Arc<StartOptions>) -> Option<Self> {
         let host = options.on.clone()?;
-        let peer = host.is_per_peer().then(|| Arc::clone(options));
+        let peer = host.is_per_peer().then_some(options.serial);
         Some(Self { host, peer })
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        let is_same = match (&self.peer, &other.peer) {
-            (Some(one), Some(other)) => Arc::ptr_eq(one, other),
-            (None, None) => true,
-            _ => false,
-        };
-        is_same && self.host == other.host
     }
 }
 
@@ -166,7 +155,7 @@ impl Stay {
     }
 
     fn take_own_host(&self) -> Option<Arc<HostConnection>> {
-        self.key.peer.as_ref()?;
+        self.key.peer?;
         let mut hosts = HOSTS.lock();
         let at = hosts.iter().position(|(known, _)| *known == self.key)?;
         hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()

@@ -5,17 +5,18 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use rustix::process::Signal;
 use rustix::stdio;
 use rustix::termios::{self, OptionalActions};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::directory::{self, Directory};
 use super::fetch;
 use super::network;
+use super::new_file::NewFile;
 use super::trunk::Trunk;
 use crate::api::options::EnvValue;
 use crate::diag::reason::Reason;
@@ -45,30 +46,6 @@ struct Relay {
     files: std::sync::mpsc::Sender<NewFile>,
     /// `None` at the end.
     directory: Mutex<Option<Directory>>,
-}
-
-/// A file that the origin sends.
-struct NewFile {
-    number: u64,
-    path: PathBuf,
-    mode: u32,
-    content: mpsc::UnboundedReceiver<Vec<u8>>,
-}
-
-/// Writes a file, and answers.
-fn write(trunk: &Trunk, NewFile { number, path, mode, mut content }: NewFile) {
-    let mut file = directory::create_file(&path, mode);
-    while let Some(piece) = content.blocking_recv() {
-        if let Ok(open) = &mut file
-            && let Err(error) = open.write_all(&piece)
-        {
-            file = Err(error);
-        }
-        trunk.taken(PipeId { process: number, pipe: Pipe::Input }, piece.len());
-    }
-    // Closes it first: a file that is open for writing cannot be executed.
-    let outcome = file.map(drop).map_err(|error| format!("cannot write `{}`: {error}", path.display()));
-    trunk.control(FromRelay::Written { number, outcome });
 }
 
 /// If the arguments of this process ask for a relay, serves the origin, whose connection is standard input and output, and
@@ -115,7 +92,7 @@ async fn run() -> io::Result<()> {
     let (files, new) = std::sync::mpsc::channel();
     let writes = Arc::clone(&trunk);
     // Not on the I/O thread: a disk may be slow.
-    threads::spawn("peer-files", move || new.into_iter().for_each(|file| write(&writes, file)))?;
+    threads::spawn("peer-files", move || new.into_iter().for_each(|file: NewFile| file.write(&writes)))?;
     let relay = Arc::new(Relay { trunk, processes: Mutex::default(), files, directory: Mutex::new(Some(directory)) });
     relay.trunk.receive(&Reader::new(input)?, &mut Stream::frames(LIMIT), |message| relay.obey(message)).await;
     upkeep.abort();

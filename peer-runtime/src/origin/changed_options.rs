@@ -1,0 +1,94 @@
+//! The options that a restart cannot change. One that is left out stays, and a different one is refused.
+
+use std::fmt::Debug;
+
+use super::handle::LaunchSpec;
+use super::location::Location;
+use crate::api::ip;
+use crate::api::options::{Exec, Host, Launcher, StartOptions};
+use crate::diag::error::{Error, ErrorKind};
+
+/// Completes the options of a restart with those that the user has set for the peer, and that stay.
+pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
+    let (given, now) = (&*old.given, &*old.options);
+    same("name", new.name.as_ref(), now.name.as_ref())?;
+    same("host", new.host.as_ref(), now.host.as_ref())?;
+    same("longnames", new.longnames, now.longnames.or(Some(now.host.as_ref().is_some_and(|host| host.contains('.')))))?;
+    let address = |options: &StartOptions| options.endpoint().map(|endpoint| endpoint.ip());
+    if new.network.is_some() && new.endpoint() != now.endpoint() {
+        return Err(refusal("network", &address(&new), address(now)));
+    }
+    let is_here = |host: &Host| host.launcher == Launcher::Here && now.on.is_none();
+    if let Some(host) = new.on.as_ref().filter(|host| new.on != given.on && new.on != now.on && !is_here(host)) {
+        return Err(refusal("on", &host.to_string(), now.on.as_ref().map(Host::to_string)));
+    }
+    // A path on another host is not relative to the directory of the origin.
+    let absolute = |path| now.on.is_none().then(|| std::path::absolute(path).ok()).flatten();
+    let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
+    same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
+    same_switches(&new, now)?;
+    same_prefix(&new, now)?;
+    let mut ports = given.ports.clone();
+    for (name, port) in std::mem::take(&mut new.ports.0) {
+        match ports.0.iter().find(|(known, _)| *known == name) {
+            Some(known) => same("ports", Some(&(name, port)), Some(known))?,
+            None => ports.0.push((name, port)),
+        }
+    }
+    match new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
+        true => same_address(&new, now)?,
+        false => new.env.extend(given.env.iter().filter(|(name, _)| name == ip::VARIABLE).cloned()),
+    }
+    let StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, .. } = given.clone();
+    Ok(StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, ports, ..new })
+}
+
+fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    let mut implied = new.clone();
+    implied.imply();
+    let switches = [
+        ("fillable", implied.fillable, now.fillable),
+        ("disk", implied.disk, now.disk),
+        ("own_dir", implied.own_dir, now.own_dir),
+    ];
+    switches.into_iter().try_for_each(|(option, is_on, now)| {
+        same(option, (is_on || new.turned_off.contains(&option)).then_some(is_on), Some(now))
+    })
+}
+
+/// A prefix may change, for example its image, as long as nothing shows that it leads to another host.
+fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    let host =
+        |options: &StartOptions| options.exec.as_ref().and_then(Location::of_prefix).map(|host| host.to_string());
+    let (new_host, old_host) = (host(new), host(now));
+    if new_host == old_host {
+        return Ok(());
+    }
+    let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
+    let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
+    Err(cannot_change("exec", &value, &format!("a restart cannot change the host, and the peer runs {old_host}")))
+}
+
+fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    if ip::of_peer(new).map_err(Error::bad_option)? == ip::of_peer(now).map_err(Error::bad_option)? {
+        return Ok(());
+    }
+    Err(cannot_change("env", ip::VARIABLE, "a restart cannot change the address of the peer"))
+}
+
+fn same<T: PartialEq + Debug>(option: &str, new: Option<T>, now: Option<T>) -> Result<(), Error> {
+    match new {
+        Some(new) if Some(&new) != now.as_ref() => Err(refusal(option, &new, now)),
+        _ => Ok(()),
+    }
+}
+
+fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
+    let now = now.map_or_else(|| "none".to_owned(), |now| format!("`{now:?}`"));
+    cannot_change(option, &format!("{new:?}"), &format!("a restart cannot change it, and the peer has {now}"))
+}
+
+fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
+    Error::new(ErrorKind::BadOption, "restart", format!("invalid option `{option}: {value}`: {problem}"))
+        .hint("keep it as it is, or start another peer")
+}

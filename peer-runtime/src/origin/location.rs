@@ -1,0 +1,130 @@
+//! The host in the full name `name@host` of a peer, as far as its options tell before it starts.
+
+use std::borrow::Cow;
+use std::ffi::OsString;
+use std::fmt;
+
+use crate::api::options::{Exec, Host, Launcher, StartOptions};
+use crate::process::launch;
+use crate::util::name;
+
+/// The flags of `ssh` that take a value.
+const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
+
+/// A host other than this machine. Peers at different locations may have the same name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Location {
+    /// The host with this name.
+    Named(String),
+    /// The host to which a launcher leads. Only the node there will know its name.
+    Behind {
+        /// The destination of `ssh`, or else the name of the launcher.
+        shown: String,
+        /// The launcher with its arguments.
+        command: String,
+    },
+}
+
+impl Location {
+    /// Returns `None` for this machine, and for a host of `PEER_PLACEMENT`: that variable must not change which names a test
+    /// can use.
+    pub(super) fn of(options: &StartOptions) -> Option<Self> {
+        options.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
+            Some(host) if launch::may_be_placed(host) => None,
+            Some(host) => Some(Self::of_host(host)),
+            None => Self::of_prefix(options.exec.as_ref()?),
+        })
+    }
+
+    fn named(host: &str) -> Option<Self> {
+        let is_here = host == "localhost" || host == name::short_host() || host == name::full_host();
+        (!is_here).then(|| Self::Named(host.to_owned()))
+    }
+
+    fn of_host(host: &Host) -> Self {
+        let shown = match &host.launcher {
+            Launcher::Ssh(destination) => without_user(&destination.to_string_lossy()),
+            _ => name::of_program(host.program().as_ref()),
+        };
+        let named = host.is_container().then(|| host_name(&words(&host.args))).flatten();
+        named.unwrap_or_else(|| Self::Behind { shown, command: format!("{:?} {:?}", host.launcher, host.args) })
+    }
+
+    /// The location behind the option `exec`, if that begins with a launcher.
+    pub(super) fn of_prefix(exec: &Exec) -> Option<Self> {
+        let (launcher, words) = (exec.launcher()?, words(&exec.args));
+        let behind = |shown, words: &[Cow<'_, str>]| Self::Behind { shown, command: format!("{launcher} {words:?}") };
+        let known = match launcher {
+            "docker" | "podman" => host_name(&words),
+            "ssh" => destination(&words).map(|at| behind(without_user(&words[at]), &words[..=at])),
+            _ => None,
+        };
+        Some(known.unwrap_or_else(|| behind(launcher.to_owned(), &words)))
+    }
+
+    pub(super) fn is_named(&self) -> bool {
+        matches!(self, Self::Named(_))
+    }
+
+    /// A name that only the peer `name` at this location has.
+    pub(super) fn qualify(&self, name: &str) -> String {
+        let (Self::Named(host) | Self::Behind { command: host, .. }) = self;
+        format!("{name}@{host}")
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Named(shown) | Self::Behind { shown, .. }) = self;
+        f.write_str(shown)
+    }
+}
+
+fn words(args: &[OsString]) -> Vec<Cow<'_, str>> {
+    args.iter().map(|arg| arg.to_string_lossy()).collect()
+}
+
+fn without_user(destination: &str) -> String {
+    destination.rsplit('@').next().unwrap_or_default().to_owned()
+}
+
+/// The host name that the arguments of `docker run` set. The first one counts: a later `-h` may be for the program.
+fn host_name(words: &[Cow<'_, str>]) -> Option<Location> {
+    let value = |at: usize| match &*words[at] {
+        "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
+        word => word.strip_prefix("--hostname=").or_else(|| word.strip_prefix("-h=")),
+    };
+    (0..words.len()).find_map(value).and_then(Location::named)
+}
+
+/// The index of the destination in the arguments of `ssh`.
+fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
+    let mut at = 0;
+    while let Some(flags) = words.get(at)?.strip_prefix('-') {
+        // A value follows its flag in the same word, or else in the next one.
+        at += 1 + usize::from(flags.find(|flag| SSH_VALUES.contains(flag)).is_some_and(|flag| flag + 1 == flags.len()));
+    }
+    Some(at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn behind(line: &str) -> Option<Location> {
+        let mut words = line.split(' ');
+        Location::of_prefix(&(words.next().unwrap(), words).into())
+    }
+
+    #[test]
+    fn a_prefix_tells_its_host() {
+        for line in ["docker run -h one -i lambda -h x", "podman run --hostname=one a", "docker run --hostname one b"] {
+            assert_eq!(behind(line), Some(Location::Named("one".to_owned())), "{line}");
+        }
+        assert_eq!(behind("ssh -4p 22 -oA=b -T me@db1 erl").unwrap().to_string(), "db1");
+        assert_eq!(behind("ssh db1 v1"), behind("ssh db1 v2"));
+        assert_ne!(behind("ssh -p 1 localhost erl"), behind("ssh -p 2 localhost erl"));
+        assert_ne!(behind("kubectl exec a -- erl"), behind("kubectl exec b -- erl"));
+        assert_eq!((behind("ssh -p").unwrap().to_string(), behind("env -h one erl")), ("ssh".to_owned(), None));
+    }
+}

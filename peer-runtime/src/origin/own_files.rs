@@ -1,0 +1,88 @@
+//! Copies the option `files` into the directory of a peer. What the peer has written or deleted there stays so.
+
+use std::collections::HashSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+
+use crate::api::options::StartOptions;
+use crate::diag::error::{BootFailure, Error};
+use crate::process::host::HostConnection;
+use crate::util::files::{self, CopiedFile, Placed};
+use crate::util::mutex::Mutex;
+
+/// How many files a note names.
+const NAMED: usize = 5;
+
+/// What the directory of a peer has got.
+#[derive(Default)]
+pub(super) struct Copied {
+    /// A new connection to a host has a new directory.
+    host: Weak<HostConnection>,
+    /// The options of the last copy.
+    options: Weak<StartOptions>,
+    /// Relative to the directory. If one of these files is missing, the peer has deleted it.
+    paths: HashSet<PathBuf>,
+}
+
+pub(super) fn list(options: &StartOptions) -> Result<Vec<CopiedFile>, Error> {
+    files::list(&options.files).map_err(|error| invalid(options, &error))
+}
+
+fn invalid(options: &StartOptions, error: &io::Error) -> Error {
+    Error::option("files", format!("{:?}", options.files), error)
+}
+
+/// Copies the files, unless an earlier start with these options has. Returns a note if the directory keeps other
+/// files in their place. Runs on the I/O thread.
+pub(super) async fn copy(
+    options: &Arc<StartOptions>,
+    copied: &Mutex<Copied>,
+    host: Option<&Arc<HostConnection>>,
+    directory: Option<&Path>,
+) -> Result<Option<String>, Error> {
+    let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
+    let files = {
+        let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
+        if !copied.host.ptr_eq(&host) {
+            *copied = Copied { host, ..Copied::default() };
+        }
+        if copied.options.ptr_eq(&Arc::downgrade(options)) {
+            return Ok(None);
+        }
+        let only_new = |file: CopiedFile| CopiedFile { adds: !copied.paths.contains(&file.to), ..file };
+        list(options)?.into_iter().map(only_new).collect::<Arc<[_]>>()
+    };
+    let placed = match host {
+        Some(host) => host
+            .copy_files(&files, directory)
+            .await
+            .map_err(|failure| Error::boot_failed(BootFailure::Host(failure)))?,
+        None => {
+            let (files, directory) = (Arc::clone(&files), directory.to_owned());
+            // Not on the I/O thread: they may be large.
+            let placed = tokio::task::spawn_blocking(move || files::copy(&files, &directory)).await;
+            placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?
+        }
+    };
+    let mut copied = copied.lock();
+    copied.options = Arc::downgrade(options);
+    copied.paths.extend(files.iter().map(|file| file.to.clone()));
+    Ok(note(&files, &placed))
+}
+
+fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {
+    let line = |(kind, why): (Placed, &str)| {
+        let paths = files.iter().zip(placed).filter(|(_, placed)| **placed == kind);
+        let mut names: Vec<_> = paths.map(|(file, _)| format!("`{}`", file.to.display())).collect();
+        if let Some(others @ 1..) = names.len().checked_sub(NAMED) {
+            names.splice(NAMED.., [format!("and {others} more")]);
+        }
+        (!names.is_empty()).then(|| format!("`files` did not copy {}: {why}\n", names.join(", ")))
+    };
+    let kinds = [
+        (Placed::Different, "the directory has a different file of that name, which is kept"),
+        (Placed::Missing, "it was copied before, and has been deleted since"),
+    ];
+    Some(kinds.into_iter().filter_map(line).collect::<String>()).filter(|note| !note.is_empty())
+}

@@ -1,0 +1,109 @@
+//! Checks the options of a user, and derives from them how a peer starts. It touches no peer that runs.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::sync::broadcast;
+
+use super::handle::{Adopter, LaunchSpec};
+use super::kind::PeerKind;
+use super::location::Location;
+use super::{changed_options, erlang, own_files, release};
+use crate::api::options::StartOptions;
+use crate::diag::error::Error;
+use crate::disk::Device;
+use crate::process::launch;
+use crate::util::name;
+
+/// How many exits of one peer wait for a listener that is busy.
+const EXITS: usize = 8;
+
+/// For the first start of a peer. `options` are the `given` ones with its endpoint.
+pub(super) async fn first(
+    mut given: StartOptions,
+    mut options: StartOptions,
+    owner: Arc<dyn Adopter>,
+    linked: bool,
+) -> Result<LaunchSpec, Error> {
+    static SERIAL: AtomicU64 = AtomicU64::new(1);
+    options.imply();
+    launch::place(&mut options)?;
+    let (name, mut options) = checked(options, linked).await?;
+    options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
+    // It is absolute now, and so stays the same if the origin changes its directory.
+    given.current_dir.clone_from(&options.current_dir);
+    let location = Location::of(&options);
+    let label = owner.labels().of(&name, location.as_ref());
+    if options.own_dir && options.on.is_none() {
+        options.current_dir = Some(owner.make_dir(&label)?);
+    }
+    let request = launch::request(&options)?;
+    Ok(LaunchSpec {
+        disk: options.disk.then(|| Device::new(&label, &options, owner.clone())).transpose()?,
+        name: name.into(),
+        label,
+        location,
+        kind: PeerKind::of(&options),
+        repeatable: repeatable(&given, &options),
+        given: Arc::new(given),
+        options: Arc::new(options),
+        command_line: launch::command_line(&request).into(),
+        request: Arc::new(request),
+        // If it is unknown, a restart uses the current directory.
+        directory: std::env::current_dir().ok().map(Into::into),
+        owner,
+        linked,
+        copied: Arc::default(),
+        spool: Arc::default(),
+        exits: broadcast::channel(EXITS).0,
+    })
+}
+
+/// For a restart of the peer of `old` with other options.
+pub(super) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
+    let given = changed_options::inherit(given, old)?;
+    let StartOptions { name, on, network, serial, current_dir, .. } = StartOptions::clone(&old.options);
+    let mut options = StartOptions { name, on, network, serial, ..given.clone() };
+    options.imply();
+    if options.endpoint().is_some() {
+        old.owner.place(&mut options)?;
+    }
+    let (_, options) = checked(options, old.linked).await?;
+    let options = StartOptions { current_dir, ..options };
+    let request = launch::request(&options)?;
+    Ok(LaunchSpec {
+        kind: PeerKind::of(&options),
+        repeatable: repeatable(&given, &options),
+        given: Arc::new(given),
+        options: Arc::new(options),
+        command_line: launch::command_line(&request).into(),
+        request: Arc::new(request),
+        ..old.clone()
+    })
+}
+
+/// Refuses invalid options. Returns the name, and the options with that name, absolute paths, and the program of
+/// their release.
+async fn checked(options: StartOptions, linked: bool) -> Result<(String, StartOptions), Error> {
+    options.verify()?;
+    if let Some(crashes) = options.crashes.filter(|_| !linked) {
+        return Err(Error::option("crashes", format!("{crashes:?}"), "the peer is not linked to a test")
+            .hint("start it with `ct_peer!`"));
+    }
+    let mut options = options.settled()?;
+    release::build(&mut options).await?;
+    let name = match (&options.name, &options.host) {
+        (Some(name), _) => name.clone(),
+        (None, Some(_)) => name::own_name(),
+        (None, None) => name::random_name(None),
+    };
+    erlang::verify(&name, &options)?;
+    own_files::list(&options)?;
+    options.name = Some(name.clone());
+    Ok((name, options))
+}
+
+fn repeatable(given: &StartOptions, options: &StartOptions) -> Arc<StartOptions> {
+    let on = options.on.clone().or_else(|| given.on.clone());
+    Arc::new(StartOptions { name: options.name.clone(), on, network: options.network, ..given.clone() })
+}
