@@ -56,7 +56,6 @@ async fn a_restart_with_other_options_keeps_the_disk() -> peer::Result {
     shell.restart_with(shell.options().clone().files([seed])).await?;
     assert!(shell.restart_with(shell.options().clone().disk(false)).await.unwrap_err().is_bad_option());
     assert_eq!(survivors(&shell).await, "a=1 seed=0");
-    shell.stop().await?;
     assert_eq!(survivors(&ct_peer!(shell.options().clone()).await?).await, "a=1 seed=0");
     Ok(())
 }

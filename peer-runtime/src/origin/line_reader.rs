@@ -29,8 +29,8 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// Passes the lines that `bytes` complete to `found`.
-    fn push(&mut self, source: Source, time: Duration, bytes: &[u8], found: &mut dyn FnMut(Line)) {
+    /// Passes the lines that `bytes` complete to `found`, with the times of their first bytes.
+    fn push(&mut self, source: Source, time: Duration, bytes: &[u8], found: &mut dyn FnMut(Vec<u8>, Duration)) {
         let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
         for part in lines::split(bytes) {
             let is_complete = matches!(part, [.., b'\n']);
@@ -48,7 +48,7 @@ impl Splitter {
                 let rest = line.split_off(lines::complete_characters(&line));
                 *unfinished = (!rest.is_empty()).then_some((time, rest));
             }
-            found(Line::new(line, begun, source == Source::Stderr));
+            found(line, begun);
         }
     }
 
@@ -59,7 +59,7 @@ impl Splitter {
             self.unfinished[source as usize] = None;
             bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
         }
-        self.push(source, time, bytes, &mut drop);
+        self.push(source, time, bytes, &mut |_, _| {});
     }
 
     /// Takes the incomplete lines.
@@ -134,7 +134,9 @@ impl LineReader {
     fn read(&mut self, spool: &Mutex<Spool>, end: u64) -> Result<(), Loss> {
         let records = spool.lock().read(self.position..end)?;
         for record in records.iter() {
-            self.splitter.push(record.source, record.time, record.bytes, &mut |line| self.lines.push_back(line));
+            let mut found =
+                |bytes, begun| self.lines.push_back(Line::new(bytes, begun, record.source == Source::Stderr));
+            self.splitter.push(record.source, record.time, record.bytes, &mut found);
             self.position += record.size();
         }
         Ok(())

@@ -281,7 +281,7 @@ impl Peer {
     /// # new.stop().await?; Ok(()) }
     /// ```
     pub fn options(&self) -> &StartOptions {
-        &self.handle.launch_spec().repeatable
+        self.handle.launch_spec().repeatable.as_ref()
     }
 
     /// Returns the command line that its [`options`](Self::options) result in.

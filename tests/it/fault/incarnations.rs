@@ -7,7 +7,7 @@ use super::*;
 
 const ROUNDS: usize = 200;
 
-/// The bytes that each process prints: more than the origin keeps of the output of a peer.
+/// The bytes that each process prints.
 const OUTPUT: usize = 80 << 10;
 
 /// The allowed growth of memory: a quarter of all output. If the origin kept ended processes, it would grow by more.
@@ -53,6 +53,8 @@ async fn driven_restarts() -> peer::Result {
         // This thread belongs to no test, so the output of the peer is printed, and not kept for a report.
         let start = thread::spawn(move || peer::start(StartOptions::new().connection(connection))).join().unwrap();
         let (peer, beside) = (start.await?, ct_peer!().await?);
+        // Enough for the peer to have the one file that keeps its output.
+        peer.call(talk, (3 << 20,)).timeout(DEADLINE).await?;
         let mut samples = Vec::new();
         for _ in 0..20 {
             round(&peer, false).await?;
