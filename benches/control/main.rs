@@ -2,8 +2,8 @@
 //! in the same run, and with OTP's peer module where `erl` is installed.
 //!
 //! `cargo bench --bench control` prints lines `name value unit ratio-to-floor`, then a Markdown table and which marks are met.
-//! `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`, `throughput`, `echo`, `fleet` and `memory`; `otp`
-//! adds OTP's figures to them. Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
+//! `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`, `throughput`, `echo`, `fleet`, `memory` and
+//! `output`; `otp` adds OTP's figures to them. Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
 //! medians. Peer and floor take turns, so that other load on the machine affects both.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a bench is read on a terminal")]
 
@@ -15,6 +15,7 @@ use support::bench::{cpu, marks, parts};
 
 mod floor;
 mod otp;
+mod output;
 mod peers;
 mod targets;
 
@@ -22,9 +23,12 @@ use otp::Otp;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-const PARTS: [&str; 7] = ["boot", "call", "throughput", "echo", "fleet", "memory", "otp"];
+const PARTS: [&str; 8] = ["boot", "call", "throughput", "echo", "fleet", "memory", "output", "otp"];
 
 fn main() -> ExitCode {
+    if std::env::var_os(output::PRINTER).is_some() {
+        return peer::__private::main();
+    }
     let outcome = match std::env::args().find_map(|arg| Some(arg.strip_prefix(floor::CHILD)?.to_owned())) {
         Some(part) => floor::child(&part),
         None => run(),
@@ -58,9 +62,10 @@ fn run() -> Outcome {
                     table.figure(name, runtime.block_on(peers::idle_memory(calls))? / 1e6, "MB", None);
                 }
             }
+            "output" => output::measure(&mut table)?,
             _ => {}
         }
-        if let Some(otp) = &otp {
+        if let Some(otp) = otp.as_ref().filter(|_| part != "output") {
             // Right after the part, so that the load on the machine is the same.
             otp.run(&mut table, part, "")?;
         }

@@ -7,7 +7,11 @@ const fn least(text: &'static str, figure: &'static str, against: &'static str, 
     Mark { text, figure, against: Some(against), factor, unit: "x", at_least: true }
 }
 
-pub(crate) const MARKS: [Mark; 15] = [
+const fn megabytes(text: &'static str, figure: &'static str, most: f64) -> Mark {
+    Mark { text, figure, against: None, factor: most, unit: " MB", at_least: false }
+}
+
+pub(crate) const MARKS: [Mark; 18] = [
     most("boot: at most 3x floor", "boot_stdio", "floor_boot", 3.0),
     most("call on standard I/O, one CPU: at most 2x floor", "call_stdio_1cpu", "floor_call_stdio_1cpu", 2.0),
     most("call on TCP, one CPU: at most 1.5x floor", "call_tcp_1cpu", "floor_call_tcp_1cpu", 1.5),
@@ -21,15 +25,11 @@ pub(crate) const MARKS: [Mark; 15] = [
     most("1 MiB on TCP: at most 2x floor", "echo_1MiB_tcp", "floor_echo_1MiB_tcp", 2.0),
     most("1 MiB as `Vec<u8>`, standard I/O: at most 1.2x bytes", "echo_1MiB_vec_u8_stdio", "echo_1MiB_stdio", 1.2),
     most("1 MiB as `Vec<u8>`, TCP: at most 1.2x bytes", "echo_1MiB_vec_u8_tcp", "echo_1MiB_tcp", 1.2),
-    Mark {
-        text: "idle memory after a large call: at most 5 MB",
-        figure: "idle_memory_1",
-        against: None,
-        factor: 5.0,
-        unit: " MB",
-        at_least: false,
-    },
+    megabytes("idle memory after a large call: at most 5 MB", "idle_memory_1", 5.0),
     most("500 peers: at most 1.5x floor", "500_peers", "floor_500_processes", 1.5),
+    megabytes("1 GB of output in lines of 100 bytes: at most 50 MB", "output_lines_100", 50.0),
+    megabytes("1 GB of output in lines of 10 bytes: at most 50 MB", "output_lines_10", 50.0),
+    megabytes("1 GB of output in one line: at most 50 MB", "output_one_line", 50.0),
 ];
 
 pub(crate) fn rows() -> Vec<Row> {
@@ -56,6 +56,9 @@ pub(crate) fn rows() -> Vec<Row> {
         row("resident memory of an idle node", "idle_memory", ""),
         row("the same after a call of 1 MiB", "idle_memory_1", ""),
         row("the same after 30 such calls", "idle_memory_30", ""),
+        row("memory for 1 GB of output, lines of 100 bytes", "output_lines_100", ""),
+        row("the same, lines of 10 bytes", "output_lines_10", ""),
+        row("the same, one line", "output_one_line", ""),
     ]);
     rows
 }
