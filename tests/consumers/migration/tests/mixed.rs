@@ -74,6 +74,20 @@ fn synchronous() -> peer::Result {
     Ok(())
 }
 
+#[test]
+fn a_plain_test_restarts_with_other_options_and_keeps_the_data() -> peer::Result {
+    let redis = Redis::new();
+    let port = redis.port;
+    assert_eq!([redis.ask("SET kept 1")?, redis.ask("SAVE")?], ["+OK"; 2]);
+    // Redis accepts connections before it has loaded its data.
+    let is_loaded = Ready::Check(async move || support::ask(port, "EXISTS kept").is_ok_and(|reply| reply == ":1"));
+    block_on(redis.peer.restart_with(redis.peer.options().clone().arg("--databases").arg("1").ready(is_loaded)))?;
+    assert!(redis.ask("SELECT 1")?.starts_with("-ERR"));
+    block_on(redis.peer.stop())?;
+    assert_eq!(redis.peer.all_output().iter().filter(|line| line.text().contains("Ready to accept")).count(), 2);
+    Ok(())
+}
+
 #[remote]
 fn double(number: u32) -> u32 {
     number * 2

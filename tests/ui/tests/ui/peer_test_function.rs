@@ -4,7 +4,7 @@ use peer::prelude::*;
 mod quick {}
 
 #[peer_test]
-fn plain() {}
+fn is_valid() {}
 
 #[peer_test]
 const fn is_const() {}

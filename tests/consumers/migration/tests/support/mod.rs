@@ -26,8 +26,9 @@ impl Redis {
 
     fn start(start: fn(StartOptions) -> peer::Start) -> Self {
         let port = free_port().unwrap();
-        let options = StartOptions::new().program("redis-server").args(["--save", "", "--port", &port.to_string()]);
-        let peer = block_on(start(options.own_dir(true).ready(Ready::Tcp(port)))).unwrap();
+        let mut command = Command::new("redis-server");
+        command.args(["--save", "", "--port", &port.to_string()]);
+        let peer = block_on(start(StartOptions::from(command).own_dir(true).ready(Ready::Tcp(port)))).unwrap();
         Self { peer, port }
     }
 
