@@ -15,17 +15,19 @@ mod printed_panics;
 mod program;
 mod route;
 mod settle;
+mod stale;
 mod survivors;
 
 pub(crate) use console::{Line, Show};
 pub use current::{Entered, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
-pub(crate) use current::{find_plain_tests, has_peer_tests, mark_thread_of_test, root, send_to_root};
+pub(crate) use current::{find_plain_tests, has_entered, has_peer_tests, mark_thread_of_test, root, send_to_root};
 
 pub(crate) use handle::Attachment;
 pub use handle::Scope;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use panics::Panicked;
 pub(crate) use printed_panics::PrintedPanic;
-pub(crate) use program::{is_ended_by_harness, let_harness_end};
-pub(crate) use settle::{settle, settle_test, take_panic};
-pub(crate) use survivors::{has_survivors, remaining_scopes};
+pub(crate) use program::{end_by_harness, let_harness_end};
+pub(crate) use settle::{settle, settle_fully, settle_test, take_panic};
+pub(crate) use stale::stale_handles;
+pub(crate) use survivors::{UnlinkedExit, has_survivors, remaining_scopes};

@@ -48,6 +48,26 @@ async fn operations_that_no_check_has_seen_are_named() {
     passes_with("histories", &["a history was never checked", "has operations that were never checked"]);
 }
 
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn upgraded_files() -> peer::Result {
+    let file = |path: &str, content: &str| {
+        let path = priv_dir().unwrap().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, content).map(|()| path).unwrap()
+    };
+    let (data, old, new) = (file("data", "seed"), file("old/config", "1"), file("new/config", "2"));
+    let node = ct_peer!({ own_dir: true, files: [&data, &old] }).await?;
+    std::fs::write(node.priv_dir()?.join("data"), "written by the server")?;
+    node.restart_with(node.options().clone()).await?;
+    Ok(node.restart_with(StartOptions::new().files([&data, &new])).await?)
+}
+
+#[peer_test]
+async fn a_changed_file_that_a_restart_does_not_copy_is_named() {
+    passes_with("upgraded_files", &["restarted without the new \"config\""]);
+}
+
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn short_workload(nodes: Nodes) -> peer::Result {

@@ -8,7 +8,8 @@ use crate::util::threads;
 /// for every future of this crate.
 ///
 /// It needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in the
-/// initializer of a static, and inside a tokio runtime. There, the other tasks of that thread wait, too.
+/// initializer of a static, and inside a tokio runtime. There, the other tasks of that thread wait, too. In the `Drop` of a
+/// `thread_local!`, tokio may have lost its own thread-locals; only `kill` and `stop` are sure to work there.
 ///
 /// It is not meant for the futures of other crates. Those that need tokio's timers or sockets panic without a runtime,
 /// and can hang if this call blocks the only thread of their runtime.

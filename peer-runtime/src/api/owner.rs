@@ -34,6 +34,8 @@ pub(crate) enum PeerEvent<'a> {
     Leaked(Leak),
     /// It is linked, and ended unexpectedly.
     Exited(Arc<UnexpectedExit>),
+    /// It is not linked, and has crashed.
+    UnlinkedCrash(Arc<UnexpectedExit>),
     /// A caller received a panic from this location.
     PanicReceived(&'a str),
     /// It is linked with `PeerDown::Crash`, and ended unexpectedly. The text is a report about it.

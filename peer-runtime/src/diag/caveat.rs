@@ -41,6 +41,8 @@ pub(crate) enum Doubt {
     FileOutside { node: String, path: PathBuf },
     /// A power loss left a file alone, since the node writes it synchronously.
     ExemptFile { node: String, path: PathBuf },
+    /// A restart was given another file than before, but `files` overwrites nothing.
+    FileNotCopied { node: String, path: PathBuf },
     /// A stop needed SIGKILL.
     Killed { node: String, why: Escalation },
 }
@@ -91,6 +93,12 @@ impl fmt::Display for Doubt {
             }
             Self::ExemptFile { node, path } => {
                 write!(f, "the power loss of `{node}` did not test {path:?}, which it opened for synchronous writes")
+            }
+            Self::FileNotCopied { node, path } => {
+                write!(
+                    f,
+                    "`{node}` restarted without the new {path:?}, since `files` replaces nothing; write it into its `priv_dir()`"
+                )
             }
             Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
         }

@@ -95,7 +95,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     drop(sink);
     let conclusion = conclude(&summary, reporting.finish());
     if conclusion.has_failed() {
-        ending::peer_test_failed();
+        ending::test_failed();
     }
     guard.end(if conclusion.has_failed() { FAILED } else { 0 });
     Ok(conclusion)

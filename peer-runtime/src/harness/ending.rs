@@ -9,9 +9,9 @@ use super::plain_test::ended;
 use super::report;
 use crate::api::options::Crashes;
 use crate::api::verdict::Verdict;
-use crate::diag::panic;
 use crate::os;
 use crate::scope::{self, Scope};
+use crate::util::mutex::Mutex;
 use crate::util::{io_thread, threads};
 
 /// The id of the process whose exit is watched, or 0. In a forked child the id differs.
@@ -20,12 +20,15 @@ static WATCHED: AtomicU32 = AtomicU32::new(0);
 /// Whether a peer has crashed in a way that no test can be failed for.
 static HAS_CRASH: AtomicBool = AtomicBool::new(false);
 
-static HAS_FAILED_PEER_TEST: AtomicBool = AtomicBool::new(false);
+static HAS_FAILED_TEST: AtomicBool = AtomicBool::new(false);
+
+/// The scopes of the plain tests that run. Some are left at the exit only if a test calls `exit`.
+static PLAIN_TESTS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
 /// Watches the exit of this process. Further calls do nothing.
 pub(super) fn arm() {
     if WATCHED.swap(std::process::id(), Ordering::SeqCst) == 0 {
-        scope::let_harness_end(true);
+        scope::let_harness_end();
         os::at_exit_with(on_exit);
     }
 }
@@ -35,41 +38,58 @@ pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
 
-/// Records that a `#[peer_test]` has failed, which explains a failure of the run.
-pub(super) fn peer_test_failed() {
-    HAS_FAILED_PEER_TEST.store(true, Ordering::SeqCst);
+/// Records that a test has failed or panicked, which explains a failure of the run.
+pub(super) fn test_failed() {
+    HAS_FAILED_TEST.store(true, Ordering::SeqCst);
+}
+
+pub(super) fn plain_test_began(scope: &Scope) {
+    PLAIN_TESTS.lock().push(scope.clone());
+}
+
+pub(super) fn plain_test_ended(scope: &Scope) {
+    PLAIN_TESTS.lock().retain(|running| running.id() != scope.id());
 }
 
 extern "C" fn on_exit(status: c_int, _: *mut c_void) {
-    if WATCHED.load(Ordering::SeqCst) != std::process::id() || !scope::is_ended_by_harness() {
+    if WATCHED.load(Ordering::SeqCst) != std::process::id() {
         return;
     }
     // This thread has lost its thread-locals. Without another one, the keeper still ends all peers.
-    threads::run_apart("peer-exit", move || conclude(status));
-    if HAS_CRASH.load(Ordering::SeqCst) && status == 0 {
+    let has_late_crash = scope::end_by_harness(|| {
+        threads::run_apart("peer-exit", move || conclude(status));
+    });
+    if (has_late_crash || HAS_CRASH.load(Ordering::SeqCst)) && status == 0 {
         report::fail_process();
     }
 }
 
 fn conclude(status: c_int) {
-    let seems_failed = HAS_FAILED_PEER_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
+    let seems_failed = HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
     // The portable back end does not learn the status.
     let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
+    let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
+    unfinished.iter().for_each(scope::settle_fully);
     let remaining = scope::remaining_scopes();
-    remaining.iter().for_each(end_survivors);
-    if ended::conclude(Run { has_failed, is_explained: seems_failed || panic::have_happened() }) {
+    let stop = |scope: Scope| io_thread::run(async move { scope.stop_survivors().await });
+    // All at once.
+    for stopped in remaining.iter().cloned().map(stop).collect::<Vec<_>>() {
+        threads::block_on(stopped);
+    }
+    report::flush_live();
+    remaining.iter().chain(&unfinished).for_each(report_crashes);
+    if ended::conclude(Run { has_failed, is_explained: seems_failed }) {
         fail_run();
     }
     let has_passed = !has_failed && !HAS_CRASH.load(Ordering::SeqCst);
-    for scope in remaining.iter().chain([scope::root()]) {
+    for scope in remaining.iter().chain(&unfinished).chain([scope::root()]) {
         report::print_cleared("", scope.clear_now(has_passed));
     }
 }
 
-/// Stops the peers that have outlived their test, and reports their crashes.
-fn end_survivors(scope: &Scope) {
-    io_thread::handle().block_on(scope.stop_survivors());
-    for exit in scope.unknown_unlinked_crashes() {
+/// Prints the crashes that no test has learned of.
+fn report_crashes(scope: &Scope) {
+    for exit in scope.incidents().unknown_unlinked_crashes() {
         report::print_note("", &Note::Caveat(format!("{exit}; it is not linked to a test")));
     }
     for exit in scope.incidents().take(Verdict::Fails, Crashes::Fail) {

@@ -84,7 +84,7 @@ pub(super) fn watch() {
 
 /// A test may use a shared server by its port alone. So a failure begins the scope of a test that has none yet.
 fn settle() {
-    if scope::has_survivors() {
+    if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
     }
     scope::settle_test();
@@ -94,10 +94,19 @@ fn settle() {
 fn panicked(record: &Record) -> bool {
     let (message, location) = (record.message.clone(), Some(record.location.clone()));
     let problem = Problem::Panicked(PanicProblem { message, at: Some(SystemTime::now()), location, recorded: None });
-    with_test(|test| test.panicked(problem));
+    let is_test = with_test(|test| test.panicked(problem)).is_some();
+    // The thread of a `#[peer_test]` has a scope, and that test tells its verdict itself.
+    if is_test || !scope::has_entered() && matches!(thread::role(), Role::Test(_)) {
+        ending::test_failed();
+    }
     false
 }
 
 fn returned(failure: &Failure) {
-    with_test(|test| test.may_have_failed(Problem::Returned(BodyError::of_failure(failure))));
+    with_test(|test| {
+        // The test itself may log a failure that it has handled.
+        if thread::prints_result() {
+            test.may_have_failed(Problem::Returned(BodyError::of_failure(failure)));
+        }
+    });
 }

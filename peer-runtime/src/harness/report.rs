@@ -15,6 +15,7 @@ mod junit;
 mod libtest;
 #[cfg(feature = "harness")]
 mod libtest_json;
+mod live;
 #[cfg(feature = "harness")]
 mod message;
 #[cfg(feature = "harness")]
@@ -41,7 +42,8 @@ pub(crate) use exit_guard::ExitGuard;
 pub(crate) use exit_guard::arm as guard_exits;
 pub(crate) use exit_guard::fail_process;
 pub(crate) use libtest::Libtest;
-pub(crate) use plain::{print as print_line, problems};
+pub(crate) use live::{flush as flush_live, sink as live_sink};
+pub(crate) use plain::problems;
 pub(crate) use plain_test::PlainReport;
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{list, print, start};

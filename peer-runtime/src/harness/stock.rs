@@ -171,7 +171,7 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
         (Ok(Some(Deciding { panic: Some(message), .. })), Some(_)) => resume_unwind(Box::new(message)),
         (Ok(_), Some(_)) => {}
         (Ok(Some(deciding)), None) if deciding.verdict.fails() => {
-            ending::peer_test_failed();
+            ending::test_failed();
             resume_unwind(Box::new("the test failed, as reported above"))
         }
         (Ok(_), None) => {}

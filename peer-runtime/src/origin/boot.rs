@@ -31,6 +31,8 @@ use super::readiness::Readiness;
 use super::resolve;
 use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
+use crate::api::owner::PeerEvent;
+use crate::diag::caveat::{Caveat, Doubt};
 use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
 use crate::diag::reason::Reason;
 use crate::net;
@@ -229,8 +231,11 @@ pub(super) async fn begin(
         erlang,
         owner: launch_spec.owner.clone(),
     });
-    if let Some(kept) = kept {
-        peer.console.note(&kept);
+    if let Some(own_files::Kept { note, outdated }) = kept {
+        peer.console.note(&note);
+        if let Some(path) = outdated.filter(|_| is_restart) {
+            peer.event(PeerEvent::Caveat(Caveat::new(Doubt::FileNotCopied { node: label.to_string(), path })));
+        }
     }
     let (waiter, result) = match &options.wait_boot {
         WaitBoot::For(timeout) => {

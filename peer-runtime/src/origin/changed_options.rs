@@ -11,6 +11,7 @@ use crate::diag::error::{Error, ErrorKind};
 /// Completes the options of a restart with those that the user has set for the peer, and that stay.
 pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
     let (given, now) = (&*old.given, &*old.options);
+    inherit_program(&mut new, given);
     same("name", new.name.as_ref(), now.name.as_ref())?;
     same("host", new.host.as_ref(), now.host.as_ref())?;
     same("longnames", new.longnames, now.longnames.or(Some(now.host.as_ref().is_some_and(|host| host.contains('.')))))?;
@@ -41,6 +42,17 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     }
     let StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, .. } = given.clone();
     Ok(StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, ports, ..new })
+}
+
+/// These can change. But their defaults would replace a server by the test executable, and return before it is ready.
+fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
+    if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
+        (new.exec, new.program, new.erlang) = (given.exec.clone(), given.program.clone(), given.erlang.clone());
+        new.release = new.release.take().or_else(|| given.release.clone());
+    }
+    if new.ready.is_none() && new.erlang.is_none() {
+        new.ready.clone_from(&given.ready);
+    }
 }
 
 fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {

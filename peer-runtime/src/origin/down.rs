@@ -27,6 +27,8 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
         // A tool that succeeds is not an incident.
         if launch_spec.linked && !is_reported && !(exit.is_tool && cause == Cause::Finished) {
             peer.event(PeerEvent::Exited(Arc::clone(exit)));
+        } else if !is_reported && exit.is_crash() {
+            peer.event(PeerEvent::UnlinkedCrash(Arc::clone(exit)));
         }
         // Fails if nothing listens.
         let _ = launch_spec.exits.send(Arc::clone(exit));

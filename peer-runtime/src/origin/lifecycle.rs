@@ -39,8 +39,9 @@ impl Peer {
             if done.await.is_ok() {
                 return Ok(());
             }
-            // Another cause ended it first.
-            Err(went_down(&current, "stop").await)
+            // Another cause ended it first. On the I/O thread, as in `kill`.
+            let error = io_thread::run(async move { went_down(&current, "stop").await });
+            Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
         }))
     }
 
@@ -86,7 +87,11 @@ impl Peer {
         let current = self.current();
         async move {
             check_alive(&current, "kill", true)?;
-            if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
+            // On the I/O thread: the caller may be the destructor of a thread-local, where tokio's waits panic.
+            let killed = io_thread::run(async move {
+                if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
+            });
+            killed.await.ok_or_else(|| io_thread_ended("kill"))?
         }
     }
 

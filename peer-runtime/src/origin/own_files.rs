@@ -1,9 +1,10 @@
 //! Copies the option `files` into the directory of a peer. What the peer has written or deleted there stays so.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::SystemTime;
 
 use crate::api::options::StartOptions;
 use crate::diag::error::{BootFailure, Error};
@@ -22,7 +23,22 @@ pub(super) struct Copied {
     /// The options of the last copy.
     options: Weak<StartOptions>,
     /// Relative to the directory. If one of these files is missing, the peer has deleted it.
-    paths: HashSet<PathBuf>,
+    paths: HashMap<PathBuf, Source>,
+}
+
+/// The path of a copied file on this machine, and when it was last changed.
+type Source = (PathBuf, Option<SystemTime>);
+
+fn source(file: &CopiedFile) -> Source {
+    (file.from.clone(), file.from.metadata().and_then(|found| found.modified()).ok())
+}
+
+/// The files that the directory has kept in place of those of the option.
+pub(super) struct Kept {
+    /// For the console.
+    pub(super) note: String,
+    /// The first one that the test has changed or added since the last copy. The peer does not get what the test meant it to.
+    pub(super) outdated: Option<PathBuf>,
 }
 
 pub(super) fn list(options: &StartOptions) -> Result<Vec<CopiedFile>, Error> {
@@ -40,7 +56,7 @@ pub(super) async fn copy(
     copied: &Mutex<Copied>,
     host: Option<&Arc<HostConnection>>,
     directory: Option<&Path>,
-) -> Result<Option<String>, Error> {
+) -> Result<Option<Kept>, Error> {
     let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
     let files = {
         let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
@@ -50,7 +66,7 @@ pub(super) async fn copy(
         if copied.options.ptr_eq(&Arc::downgrade(options)) {
             return Ok(None);
         }
-        let only_new = |file: CopiedFile| CopiedFile { adds: !copied.paths.contains(&file.to), ..file };
+        let only_new = |file: CopiedFile| CopiedFile { adds: !copied.paths.contains_key(&file.to), ..file };
         list(options)?.into_iter().map(only_new).collect::<Arc<[_]>>()
     };
     let placed = match host {
@@ -67,8 +83,14 @@ pub(super) async fn copy(
     };
     let mut copied = copied.lock();
     copied.options = Arc::downgrade(options);
-    copied.paths.extend(files.iter().map(|file| file.to.clone()));
-    Ok(note(&files, &placed))
+    let mut outdated = None;
+    for (file, placed) in files.iter().zip(&placed) {
+        let is_new = copied.paths.insert(file.to.clone(), source(file)).is_none_or(|before| before != source(file));
+        if is_new && *placed != Placed::Equal {
+            outdated.get_or_insert_with(|| file.to.clone());
+        }
+    }
+    Ok(note(&files, &placed).map(|note| Kept { note, outdated }))
 }
 
 fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {

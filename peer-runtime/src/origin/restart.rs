@@ -27,7 +27,7 @@ impl Peer {
     ///
     /// # Errors
     /// The same as [`start`](crate::start): the peer is then down, and can be restarted. `is_noproc` if another restart
-    /// of it is in progress; `is_noscope` if its scope has ended, and then the peer does not change; `is_returned` if
+    /// of it is in progress; `is_noscope` if it was linked to a scope that has ended, and then the peer does not change; `is_returned` if
     /// the `each` function of the test failed.
     ///
     /// ```
@@ -56,14 +56,16 @@ impl Peer {
     ///
     /// The peer keeps its name, address, ports, directory and disk. So these options stay if they are left out, and
     /// cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`, `disk`, `fillable`,
-    /// the variable `PEER_IP`, and the host behind a prefix such as `ssh`. `ports` can add names.
+    /// the variable `PEER_IP`, and the host behind a prefix such as `ssh`. `ports` can add names. The program and `ready`
+    /// also stay if they are left out, but can be changed.
     ///
     /// [`files`](StartOptions::files) adds only new files. It overwrites none, and brings back none that the peer has
     /// deleted.
     ///
     /// # Errors
     /// `is_bad_option` for an option that is invalid or cannot be changed; the peer then runs on, with its old options.
-    /// Otherwise the same as `restart`. If the new process does not start, the peer is down and has the new options.
+    /// Otherwise the same as `restart`. If the new process does not start, the peer is down and has the new options. That
+    /// includes the `is_bad_option` of a `ready` that another server satisfies.
     ///
     /// ```
     /// use peer::prelude::*;

@@ -72,12 +72,17 @@ pub(super) fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
+pub(crate) fn has_entered() -> bool {
+    entered().is_some()
+}
+
 fn scope_or_root() -> Scope {
     scope().unwrap_or_else(|| root().clone())
 }
 
 /// The hint for a thread that belongs to no scope.
-const ENTER: &str = "in a thread that a test starts, call `enter()` on the test's `peer::scope()`";
+const ENTER: &str =
+    "in a thread that a test starts, also in one of a shared pool, call `enter()` on the test's `peer::scope()`";
 
 fn no_scope(operation: impl Into<String>) -> Error {
     let what = "this thread has no scope, because it is not the thread of a test";

@@ -36,6 +36,7 @@ impl PeerEvents for Scope {
                 self.0.incidents.exited(exit)
             }
             PeerEvent::Exited(_) => {}
+            PeerEvent::UnlinkedCrash(exit) => self.0.incidents.unlinked_crash(exit),
             PeerEvent::PanicReceived(location) => self.0.incidents.panic_received(name, location),
             PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
             // The console of a program already shows its escalated stops and its power losses.
@@ -46,8 +47,9 @@ impl PeerEvents for Scope {
                     // The scope belongs to this program, so the program exits with the peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
                     self.0.resources.priv_dir.keep();
-                    // The harness would wait for this thread.
-                    program::let_harness_end(false);
+                    if !program::may_exit_after_crash() {
+                        return;
+                    }
                     #[expect(clippy::disallowed_methods, reason = "the program exits with its linked peer")]
                     std::process::exit(1);
                 };

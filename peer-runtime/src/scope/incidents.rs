@@ -12,6 +12,8 @@ use crate::util::mutex::Mutex;
 
 /// How many received panics are kept.
 const PANICS: usize = 256;
+/// How many unknown crashes of unlinked peers are kept.
+const UNLINKED: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Incidents(Mutex<State>);
@@ -20,6 +22,8 @@ pub(crate) struct Incidents(Mutex<State>);
 struct State {
     /// The exits that no report has dealt with.
     exits: Vec<Arc<UnexpectedExit>>,
+    /// The crashes of the peers that are not linked. They fail no test.
+    unlinked: Vec<Arc<UnexpectedExit>>,
     /// When the scope began to stop its peers.
     ended: Option<Instant>,
     /// When its test had ended, and the peers that were ending by then. The others may exit because of that end.
@@ -50,6 +54,19 @@ impl Incidents {
             state.exits.retain(|exit| exit.may_explain(now) || !is_moot(exit.verdict(false, Crashes::Fail)));
         }
         state.exits.push(exit);
+    }
+
+    pub(super) fn unlinked_crash(&self, exit: Arc<UnexpectedExit>) {
+        let mut unknown = self.unknown_unlinked_crashes();
+        unknown.push(exit);
+        unknown.truncate(UNLINKED);
+        self.0.lock().unlinked = unknown;
+    }
+
+    /// The crashes of unlinked peers that no test has learned of, also those before a restart.
+    pub(crate) fn unknown_unlinked_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
+        let is_unknown = |exit: &&Arc<UnexpectedExit>| exit.verdict(false, Crashes::Fail) == Verdict::Fails;
+        self.0.lock().unlinked.iter().filter(is_unknown).cloned().collect()
     }
 
     /// Whether the scope was ending already when the peer `node` began to end, `at` this time.

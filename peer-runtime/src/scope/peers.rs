@@ -119,6 +119,11 @@ impl Peers {
         .collect()
     }
 
+    /// The peers to which a handle exists outside the scope.
+    pub(super) fn held(&self) -> Vec<Peer> {
+        self.entries.lock().iter().filter(|entry| entry.is_held()).map(|entry| entry.peer.clone()).collect()
+    }
+
     /// The peers that survive the scope.
     pub(super) fn survivors(&self) -> Vec<Process> {
         self.entries.lock().iter().filter(|entry| entry.survives).map(Entry::process).collect()

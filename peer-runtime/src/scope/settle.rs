@@ -1,23 +1,35 @@
 //! Reads the state of the nodes when a test fails. What happened before the failure may be its cause; later events are
 //! not.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use super::handle::Scope;
 use super::{current, survivors};
 use crate::diag::panic::Record;
-use crate::origin;
+use crate::origin::{self, Incarnation};
 use crate::util::io_thread;
 use crate::util::timeouts::READ;
 
 /// From the failure of a test until its report stops waiting for peers that are ending at that moment.
 const SETTLED: Duration = Duration::from_millis(50);
 
+/// The same for a report that has no later chance to learn of their end.
+const SETTLED_FULLY: Duration = Duration::from_secs(10);
+
 /// Reads what the peers have printed by now, and waits a moment for peers that are ending. Call it on the thread that
 /// fails, before that drops anything.
 pub(crate) fn settle(scope: &Scope) {
-    let peers = scope.and_outer().flat_map(|scope| scope.0.peers.linked()).chain(survivors::running());
+    let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
+    wait_for_ending(linked.chain(survivors::running()), SETTLED);
+}
+
+/// Waits until the peers are gone that have begun to end: the survivors of all scopes, and the linked ones of `scope`.
+pub(crate) fn settle_fully(scope: &Scope) {
+    wait_for_ending(scope.0.peers.linked().into_iter().chain(survivors::running()), SETTLED_FULLY);
+}
+
+fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
     let (mut has_peers, mut exiting) = (false, Vec::new());
     for peer in peers {
         has_peers = true;
@@ -38,7 +50,7 @@ pub(crate) fn settle(scope: &Scope) {
         });
         // After a time-out, the report shows what is known by then.
         let _ = settled.recv_timeout(READ);
-        let _ = settled.recv_timeout(SETTLED);
+        let _ = settled.recv_timeout(limit);
     }
 }
 

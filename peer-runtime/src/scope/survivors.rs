@@ -4,6 +4,7 @@
 //! reports of all tests read these scopes.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::console::Line;
 use super::handle::Scope;
@@ -32,7 +33,7 @@ fn scopes_of_survivors() -> Vec<Scope> {
 /// The scopes that only the end of this process ends: those of finished tests with survivors, and the root scope if it has
 /// peers.
 pub(crate) fn remaining_scopes() -> Vec<Scope> {
-    scopes_of_survivors().into_iter().filter(|scope| !scope.is_test() || scope.0.ended.get().is_some()).collect()
+    scopes_of_survivors().into_iter().filter(|scope| !scope.is_test() || scope.has_ended()).collect()
 }
 
 pub(crate) fn has_survivors() -> bool {
@@ -46,9 +47,10 @@ pub(super) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
 }
 
 impl Process {
-    /// How it ended without a request, unless it is a tool that has succeeded.
+    /// How it ended without a request, unless it is a tool whose exit status is a result.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
-        self.current.life.unexpected_exit().filter(|exit| exit.is_crash() || !exit.is_tool)
+        let is_result = |exit: &UnexpectedExit| exit.is_tool && exit.verdict(false, Crashes::Fail) == Verdict::NoCrash;
+        self.current.life.unexpected_exit().filter(|exit| !is_result(exit))
     }
 
     /// Its crash, if no test has learned of it.
@@ -62,6 +64,20 @@ impl Process {
     }
 }
 
+/// The end of a peer that is not linked to a test.
+pub(crate) struct UnlinkedExit {
+    pub(crate) exit: Arc<UnexpectedExit>,
+    /// Whether the peer has outlived the test that started it. Otherwise it may be private to that test.
+    pub(crate) is_shared: bool,
+}
+
+impl UnlinkedExit {
+    /// Whether it can explain a failure at `time`. The failed call of one test does not tell the others about a shared peer.
+    pub(crate) fn may_explain(&self, time: Instant) -> bool {
+        self.exit.may_explain(time) || self.is_shared && self.exit.verdict(false, Crashes::Fail) == Verdict::Excused
+    }
+}
+
 impl Scope {
     fn survivors(&self) -> Vec<Process> {
         if self.is_test() { self.0.peers.survivors() } else { self.0.peers.processes() }
@@ -69,7 +85,7 @@ impl Scope {
 
     /// Lets the linked peers survive this scope to which a handle still exists. Returns the names of those that run.
     pub(crate) fn spare_held(&self) -> Vec<Arc<str>> {
-        let spared = self.0.peers.spare_held();
+        let spared = if self.has_ended() { Vec::new() } else { self.0.peers.spare_held() };
         if !spared.is_empty() {
             register(self);
         }
@@ -81,9 +97,9 @@ impl Scope {
     fn shared(&self) -> Vec<(Self, Process)> {
         let mut shared = Vec::new();
         for other in scopes_of_survivors().iter().filter(|other| self.and_outer().all(|own| own.id() != other.id())) {
-            let counts = |peer: &Process| match other.0.ended.get() {
-                Some(_) => peer.matters(),
-                None => peer.exit().is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
+            let counts = |peer: &Process| match other.has_ended() {
+                true => peer.matters(),
+                false => peer.exit().is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
             };
             shared.extend(other.survivors().into_iter().filter(counts).map(|peer| (other.clone(), peer)));
         }
@@ -109,14 +125,15 @@ impl Scope {
     }
 
     /// The exits of the peers that are not linked to this test, but that it may depend on.
-    pub(crate) fn unlinked_exits(&self) -> Vec<Arc<UnexpectedExit>> {
+    pub(crate) fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
         let own = self.and_outer().flat_map(|scope| scope.0.peers.survivors()).filter(|peer| !peer.is_linked);
-        own.chain(self.shared().into_iter().map(|(_, peer)| peer)).filter_map(|peer| peer.exit()).collect()
+        let shared = self.shared().into_iter().map(|(other, peer)| (peer, other.has_ended()));
+        let all = own.map(|peer| (peer, false)).chain(shared);
+        all.filter_map(|(peer, is_shared)| Some(UnlinkedExit { exit: peer.exit()?, is_shared })).collect()
     }
 
-    /// The crashes of its unlinked peers that no test has learned of.
-    pub(crate) fn unknown_unlinked_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
-        self.survivors().iter().filter(|peer| !peer.is_linked).filter_map(Process::unknown_crash).collect()
+    pub(crate) fn has_ended(&self) -> bool {
+        self.0.ended.get().is_some()
     }
 
     /// Stops its survivors as their policies say. A crash that has begun by now is not a consequence of that.

@@ -44,8 +44,9 @@ async fn another_program_finds_the_data_and_the_old_one_stops_by_its_own_policy(
     let peer = peer::start_link(old.shutdown(Shutdown::Signal(Signal::Int, DEADLINE))).await?;
     peer.restart_with(server("cat data")).await?;
     assert_eq!(peer.all_output(), ["v1", "saved", "up"]);
+    // Options without a program keep the program and its condition.
     peer.restart_with(()).await?;
-    goes_on(&peer).await;
+    assert_eq!(peer.output(), ["saved", "up"]);
     Ok(())
 }
 

@@ -155,7 +155,7 @@ impl Ready {
         Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
     }
 
-    /// Ready when this async closure returns `true`, `Some` or `Ok`, as for [`eventually`](crate::eventually). It is
+    /// Ready when this async closure returns `true`, `Some` or `Ok`, but not `Ok(false)` or `Some(false)`. It is
     /// called repeatedly, also at each restart. A time-out reports its last error, and a panic fails the start at once.
     ///
     /// The first call precedes the spawn, and must fail. So the closure should try once, and not wait for the program. A
@@ -179,7 +179,7 @@ impl Ready {
     /// # Ok(()) }
     /// ```
     #[track_caller]
-    pub fn Check<L: Look>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
+    pub fn Check<L: Look + 'static>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
         Self(ReadyCondition::Check(Check::new(false, async move |_| check().await)))
     }
 
@@ -195,7 +195,7 @@ impl Ready {
     /// # Ok(()) }
     /// ```
     #[track_caller]
-    pub fn CheckIp<L: Look>(check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
+    pub fn CheckIp<L: Look + 'static>(check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
         Self(ReadyCondition::Check(Check::new(true, check)))
     }
 }

@@ -22,7 +22,7 @@ thread_local! {
     static PLACE: Cell<Place> = const { Cell::new(Place::Inside) };
 }
 
-/// Calls `body` outside the runtime. Only [`drive`] can run this future. Generated code calls it.
+/// Calls `body` outside the runtime. Only the harness can run this future. Generated code calls it.
 pub async fn synchronous<T>(body: impl FnOnce() -> T) -> T {
     move_to(Place::Outside).await;
     let result = body();

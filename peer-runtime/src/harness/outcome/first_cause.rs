@@ -1,17 +1,13 @@
 //! Chooses the cause of a failure by the evidence: a crash, a deadlock, a recent panic, or a thread or task that hangs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::node_panics::unwound;
 use super::peers::Peers;
 use super::problem::Problem;
-use crate::api::options::Crashes;
-use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::Verdict;
 use crate::diag::reason::Reason;
-use crate::scope::{Line, PrintedPanic, Scope};
+use crate::scope::{self, Line, PrintedPanic, Scope, UnlinkedExit};
 use crate::stacks::{Hang, Suspect};
 use crate::util::setting;
 use crate::util::timeouts::{self};
@@ -26,7 +22,19 @@ const LISTED: usize = 3;
 const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
 
 /// How clients say that their server has gone.
-const LOST_CONNECTION: [&str; 6] = ["connect", "broken pipe", "brokenpipe", "closed", "eof", "end of file"];
+const LOST_CONNECTION: [&str; 11] = [
+    "connection",
+    "to connect",
+    "connect error",
+    "connecterror",
+    "(connect",
+    "broken pipe",
+    "brokenpipe",
+    "closed",
+    " eof",
+    "unexpectedeof",
+    "end of file",
+];
 
 /// The first thing that went wrong on a node before a test failed: a panic, an exit that the test did not ask for, or a
 /// node that hangs.
@@ -76,7 +84,7 @@ impl FirstCause {
         let has_waited = problem.is_timeout() || hang.ignores_client && is_blocked;
         let evidence = Evidence { peers, output, text, since: scope.since(), failed_at, panics, hang, has_waited };
         let mut unlinked = scope.unlinked_exits();
-        unlinked.retain(|exit| exit.at <= failed_at);
+        unlinked.retain(|it| it.exit.at <= failed_at);
         let cause =
             evidence.exit(scope).or_else(|| evidence.unlinked_exit(&unlinked)).or_else(|| evidence.of_running_nodes());
         let said = cause.as_ref().map_or("", |cause| &cause.what);
@@ -84,10 +92,13 @@ impl FirstCause {
         notes.extend(
             unlinked
                 .iter()
-                .map(ToString::to_string)
+                .map(|it| it.exit.to_string())
                 .filter(|exit| exit != said)
                 .map(|exit| format!("perhaps unrelated: {exit}")),
         );
+        if cause.is_none() && is_lost_connection(&evidence.text) {
+            notes.extend(scope::stale_handles());
+        }
         (cause, notes)
     }
 
@@ -143,8 +154,8 @@ impl Evidence<'_> {
 
     /// The first exit of a peer that is not linked to the test, unless a test has expected it. The test may not use that peer. So
     /// if it has nodes of its own, certain evidence on those comes first, and its failure must look like the loss of a server.
-    fn unlinked_exit(&self, exits: &[Arc<UnexpectedExit>]) -> Option<FirstCause> {
-        let unexpected = exits.iter().filter(|exit| exit.verdict(false, Crashes::Fail) != Verdict::Expected);
+    fn unlinked_exit(&self, exits: &[UnlinkedExit]) -> Option<FirstCause> {
+        let unexpected = exits.iter().filter(|it| it.may_explain(self.failed_at)).map(|it| &it.exit);
         let exit = unexpected.min_by_key(|exit| (!exit.is_crash(), exit.at))?;
         let has_own = self.peers.own.iter().chain(&self.peers.of_groups).any(|peer| peer.name() != exit.node);
         if has_own && !self.has_waited && !self.text.contains(&exit.node) && !is_lost_connection(&self.text) {

@@ -138,7 +138,7 @@ impl Ended {
                 report::print_note(scope.name(), &Note::Problem(crash.to_string()))
             }
             None if is_silent => {
-                let error = BodyError::other("it returned an error, which libtest has printed".to_owned());
+                let error = BodyError::other("libtest has printed the reason".to_owned());
                 outcome = evidence::with_problem(&scope, outcome, Problem::Returned(error));
             }
             _ => {}

@@ -1,18 +1,24 @@
 //! Collects the outcome of a plain test, in the two steps of an attempt: at the failure, and when it is reported.
 
 use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
-use crate::scope::Scope;
+use crate::scope::{self, Scope};
+use crate::util::io_thread;
 
 /// The peers and the directory of the test now. After a `problem`, this takes their stacks.
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
+    if problem.is_some() {
+        // A `#[peer_test]` is diagnosed when its scope has ended, but this report cannot wait for that.
+        scope::settle_fully(scope);
+        io_thread::handle().block_on(scope.finish_crashes());
+    }
     let peers = Peers::after(scope, problem.as_ref());
     AttemptOutcome { problem, took, failed_at, peers, directory: scope.directory(), ..AttemptOutcome::default() }
 }
 
 /// Whether a report would add anything to what libtest prints.
 pub(super) fn is_worth_a_report(outcome: &AttemptOutcome) -> bool {
-    outcome.peers.has_any() || outcome.directory.is_some()
+    outcome.peers.has_any() || outcome.directory.is_some() || !scope::stale_handles().is_empty()
 }
 
 /// Adds the files, the output and the first cause.

@@ -11,7 +11,7 @@ use crate::harness::event::Note;
 use crate::harness::outcome::{Peers, Problem};
 use crate::harness::report::{self, Libtest, PlainReport};
 use crate::harness::run::caveats;
-use crate::scope::{Scope, Show};
+use crate::scope::Scope;
 use crate::stacks::Watch;
 use crate::util::mutex::Mutex;
 use crate::util::{io_thread, threads};
@@ -26,7 +26,9 @@ pub(super) struct PlainTest {
     reports: Vec<PlainReport>,
     /// Its newest failure, unless that is reported.
     unreported: Option<Problem>,
-    _watch: Watch,
+    watch: Option<Watch>,
+    /// A forked child has a copy of this thread, but not the threads that serve the peers.
+    pid: u32,
 }
 
 /// What a peer with `PeerDown::Crash` takes down.
@@ -41,7 +43,7 @@ struct Link {
 impl PlainTest {
     /// Begins the test `name`. The calling thread belongs to it from now on.
     pub(super) fn begin(name: String) -> Self {
-        let show = Libtest::default().is_live().then(|| Arc::new(|line: String| report::print_line(&line)) as Show);
+        let show = Libtest::default().is_live().then(|| report::live_sink().show(&name));
         let link = Arc::<Mutex<Link>>::default();
         let listener = {
             let (link, name) = (Arc::clone(&link), name.clone());
@@ -50,7 +52,9 @@ impl PlainTest {
         let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
         link.lock().scope = Some(scope.clone());
         scope.enter_for_good();
-        Self { _watch: Peers::watch(&scope), scope, link, reports: Vec::new(), unreported: None }
+        ending::plain_test_began(&scope);
+        let (watch, pid) = (Some(Peers::watch(&scope)), std::process::id());
+        Self { scope, link, reports: Vec::new(), unreported: None, watch, pid }
     }
 
     pub(super) fn scope(&self) -> &Scope {
@@ -59,12 +63,13 @@ impl PlainTest {
 
     /// Reports a panic of the test's thread before that unwinds, while the peers still run.
     pub(super) fn panicked(&mut self, problem: Problem) {
-        if self.reports.len() == REPORTS {
+        if self.reports.len() == REPORTS || self.pid != std::process::id() {
             return self.may_have_failed(problem);
         }
         let scope = self.scope.clone();
         let report = threads::run_apart("peer-report", move || {
             let outcome = Some(evidence::now(&scope, Some(problem))).filter(evidence::is_worth_a_report)?;
+            report::flush_live();
             Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
         });
         self.unreported = None;
@@ -81,7 +86,7 @@ impl PlainTest {
 
 /// Nothing can stop the thread of a plain test. But once its scope has ended, whatever it waits for fails.
 fn take_down(link: &Mutex<Link>, test: &str, report: String) {
-    report::print_note(test, &Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
+    report::live_sink().note(test, Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
     ending::fail_run();
     let mut link = link.lock();
     link.crash.get_or_insert(report);
@@ -92,6 +97,10 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
 
 impl Drop for PlainTest {
     fn drop(&mut self) {
+        if self.pid != std::process::id() {
+            return std::mem::forget(self.watch.take());
+        }
+        ending::plain_test_ended(&self.scope);
         let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
         let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
         // The other locals of this thread may be gone, and tokio needs them.

@@ -36,7 +36,7 @@ pub(super) fn role() -> Role {
     let is_test = name.is_some_and(|name| {
         is_selected(name)
             || match &*LIBTEST {
-                Some(libtest) => thread::callers().into_iter().any(|address| libtest.contain(address)),
+                Some(libtest) => is_caller(libtest),
                 None => is_test_executable(),
             }
     });
@@ -45,6 +45,17 @@ pub(super) fn role() -> Role {
         _ if LIBTEST.as_ref().is_some_and(Functions::exist) => Role::Helper,
         _ => Role::Unknown,
     }
+}
+
+/// Whether the calling thread prints the error that its test has returned. In doubt it does.
+pub(super) fn prints_result() -> bool {
+    // `Termination::report` is the only caller of this function of the standard library.
+    static PRINT: LazyLock<Option<Functions>> = LazyLock::new(|| Functions::named("23attempt_print_to_stderr"));
+    PRINT.as_ref().filter(|print| print.exist()).is_none_or(is_caller)
+}
+
+fn is_caller(functions: &Functions) -> bool {
+    thread::callers().into_iter().any(|address| functions.contain(address))
 }
 
 /// Whether the command line selects this test by its exact name, as nextest does. That saves the search for symbols.

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use crate::util::sanitize;
 
-pub(crate) fn print(line: &str) {
+pub(super) fn print(line: &str) {
     let line = sanitize::for_job(&sanitize::text(line)).into_owned() + "\n";
     // There is no other place to report an error.
     let _ = std::io::stderr().write_all(line.as_bytes());

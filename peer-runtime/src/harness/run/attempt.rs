@@ -105,6 +105,7 @@ pub(super) fn run(
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.drop_repeated_backtrace();
     if let Some(at) = failed_at {
+        crate::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
     }
@@ -125,6 +126,7 @@ pub(super) fn run(
         }
     };
     if !has_report {
+        scope.note_stale_handles();
         let blocked = outcome.blocked.iter().cloned();
         blocked.for_each(|blocked| sink.note(&test.path(), Note::Blocked(blocked)));
     }

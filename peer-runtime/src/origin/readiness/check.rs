@@ -47,7 +47,7 @@ pub(super) async fn call(check: &Check, limit: Duration) -> Option<Look> {
         };
         let look = catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| Look::Never {
             problem: format!("{check} panicked: {}", panic::caught(payload).message()),
-            hint: "return `false`, `None` or an `Err` while the program is not ready",
+            hint: "return `false`, `None` or an `Err` while the program is not ready; run a client that has its own runtime in `tokio::task::spawn_blocking`",
         });
         // Fails if the call was cancelled.
         let _ = done.send(look);

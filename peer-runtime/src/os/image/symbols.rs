@@ -8,6 +8,8 @@ use object::NativeEndian;
 use object::elf::SHT_SYMTAB;
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 
+use crate::os::unix::find;
+
 #[cfg(target_pointer_width = "64")]
 type Header = object::elf::FileHeader64<NativeEndian>;
 #[cfg(not(target_pointer_width = "64"))]
@@ -74,15 +76,9 @@ fn search(image: &[u8], part: &[u8]) -> Option<Vec<Range<usize>>> {
 /// The offsets of the names that contain `part`, in ascending order. Each name ends with a zero.
 fn starts_of_names(names: &[u8], part: &[u8]) -> Vec<usize> {
     let (mut starts, mut from) = (Vec::new(), 0);
-    loop {
-        let rest = &names[from..];
-        // SAFETY: both pointers come with the lengths of their slices.
-        let found = unsafe { libc::memmem(rest.as_ptr().cast(), rest.len(), part.as_ptr().cast(), part.len()) };
-        if found.is_null() {
-            return starts;
-        }
-        let at = found.addr() - names.as_ptr().addr();
+    while let Some(at) = find(&names[from..], part).map(|at| from + at) {
         starts.push(names[..at].iter().rposition(|byte| *byte == 0).map_or(0, |zero| zero + 1));
         from = at + part.len();
     }
+    starts
 }

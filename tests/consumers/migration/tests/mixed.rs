@@ -147,3 +147,32 @@ fn the_static_of_an_annotated_test_serves_plain_tests() {
     let ran = failures::run(&["annotated_starts_the_static", "static_2"]);
     assert_eq!((ran.code, ran.directories()), (Some(0), vec![]), "{}", ran.text);
 }
+
+#[peer_test]
+#[ignore = "run by `failures`"]
+fn annotated_links_the_static() {
+    assert_eq!(failures::LINKED.ask("PING").unwrap(), "+PONG");
+}
+
+#[test]
+fn a_test_that_misses_the_linked_server_of_an_annotated_test_says_why() {
+    let ran = failures::run(&["annotated_links_the_static", "linked_2"]);
+    let hint = "ended with test `annotated_links_the_static`, but a handle to it still exists";
+    assert!(ran.code == Some(101) && ran.text.contains(hint), "{}", ran.text);
+}
+
+#[test]
+fn a_restart_keeps_the_program_and_its_condition_unless_they_are_given() -> peer::Result {
+    let redis = Redis::new();
+    block_on(redis.peer.restart_with(["--port", &redis.port.to_string(), "--databases", "1"]))?;
+    assert!(redis.ask("SELECT 1")?.starts_with("-ERR"));
+    Ok(())
+}
+
+#[test]
+fn a_check_that_returns_ok_with_false_is_not_ready() {
+    let never = Ready::Check(async || std::io::Result::Ok(false));
+    let start =
+        ct_peer!({ program: ("sleep", ["60"]), ready: never, wait_boot: WaitBoot::For(Duration::from_millis(100)) });
+    assert!(block_on(start).unwrap_err().is_timeout());
+}

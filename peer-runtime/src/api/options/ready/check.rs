@@ -1,5 +1,6 @@
 //! The closure of `Ready::Check`.
 
+use std::any::Any;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::{AssertUnwindSafe, Location};
@@ -37,11 +38,19 @@ pub(crate) struct Check {
 
 impl Check {
     #[track_caller]
-    pub(super) fn new<L: Look>(needs_ip: bool, check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static) -> Self {
+    pub(super) fn new<L: Look + 'static>(
+        needs_ip: bool,
+        check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
+    ) -> Self {
         let check = Arc::new(check);
         let call = move |ip| -> Call {
             let check = Arc::clone(&check);
-            Box::pin(async move { check(ip).await.found().map(drop) })
+            Box::pin(async move {
+                let found = check(ip).await.found()?;
+                // As in `ping().map(|reply| reply == "PONG")`.
+                let is_no = (&found as &dyn Any).downcast_ref() == Some(&false);
+                if is_no { Err("it returned `false`".to_owned()) } else { Ok(()) }
+            })
         };
         let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
         Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }

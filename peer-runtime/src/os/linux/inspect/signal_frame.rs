@@ -7,6 +7,7 @@ use libc::c_int;
 use super::thread::{read_memory, set_of, word};
 use crate::os::linux::crash::CRASH_SIGNALS;
 use crate::os::unix::crash_notice::FrameRegisters;
+use crate::os::unix::find;
 
 /// Bytes that each frame has, and their offset in it: the segment registers of 64-bit code.
 #[cfg(target_arch = "x86_64")]
@@ -148,11 +149,4 @@ fn alternate_stack(context: &[u8]) -> Option<Range<u64>> {
 pub(crate) fn returns_from_handler(tid: u32, address: u64) -> bool {
     let code = read_memory(tid, address, 16);
     RETURNS.iter().any(|expected| code.starts_with(expected))
-}
-
-/// The offset of `part`. Users build this crate without optimization, and the C library searches far faster.
-fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
-    // SAFETY: both pointers are valid for their lengths.
-    let found = unsafe { libc::memmem(bytes.as_ptr().cast(), bytes.len(), part.as_ptr().cast(), part.len()) };
-    (!found.is_null()).then(|| found.addr() - bytes.as_ptr().addr())
 }

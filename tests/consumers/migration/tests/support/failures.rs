@@ -284,7 +284,7 @@ fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     assert!(ran.has(0, 0, 0).text.contains("; it is not linked to a test"), "{}", ran.text);
 }
 
-static LINKED: LazyLock<Redis> = LazyLock::new(|| announced(Redis::new()));
+pub static LINKED: LazyLock<Redis> = LazyLock::new(|| announced(Redis::new()));
 
 #[test]
 #[ignore = "run by the test below"]
@@ -309,4 +309,122 @@ fn a_linked_server_in_a_static_outlives_its_plain_test() {
     let ran = run(&["linked_1", "linked_2"]);
     assert!(ran.has(0, 0, 0).text.contains("start a server that tests share with `peer::start`"), "{}", ran.text);
     assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("so the run fails"));
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn logs_a_handled_failure() {
+    let redis = announced(Redis::new());
+    let closed = || -> peer::Result { Ok(crate::support::ask(free_port()?, "PING").map(drop)?) };
+    println!("trying again after {:?}", closed().unwrap_err());
+    assert_eq!(redis.ask("PING").unwrap(), "+PONG");
+}
+
+#[test]
+fn a_failure_that_a_test_only_logs_is_not_reported() {
+    let ran = run(&["logs_a_handled_failure", "wrong_by_panic"]);
+    assert!(ran.has(101, 1, 1).reports()[0].contains("wrong_by_panic"), "{}", ran.text);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn passes_on_a_panic() {
+    let _redis = announced(Redis::new());
+    std::panic::resume_unwind(std::thread::spawn(|| panic!("in a thread")).join().unwrap_err());
+}
+
+#[test]
+fn a_test_that_passes_on_the_panic_of_a_thread_keeps_its_directory() {
+    run(&["passes_on_a_panic"]).has(101, 1, 0);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn static_5_restarts_it() {
+    block_on(STATIC.peer.restart()).unwrap();
+}
+
+#[test]
+fn a_restart_does_not_hide_the_crash_of_a_static_server() {
+    let ran = run(&["static_1", "static_3", "static_5"]);
+    assert!(ran.has(0, 0, 0).text.contains("(SIGSEGV); it is not linked to a test"), "{}", ran.text);
+}
+
+static TOOL: OnceLock<Peer> = OnceLock::new();
+
+#[test]
+#[ignore = "run by the test below"]
+fn tool_1_reads_its_result() {
+    let tool = block_on(peer::start(StartOptions::new().program(("sh", ["-c", "echo no match; exit 1"])))).unwrap();
+    block_on(tool.wait_for_line("no match")).unwrap();
+    block_on(eventually(Duration::from_secs(60), async || format!("{tool:?}").contains("Down"))).unwrap();
+    TOOL.get_or_init(|| tool);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn tool_2_is_wrong() {
+    panic!("wrong");
+}
+
+#[test]
+fn the_exit_status_of_a_tool_is_not_blamed() {
+    let ran = run(&["tool_1", "tool_2"]);
+    assert!(ran.code == Some(101) && !ran.text.contains("went down"), "{}", ran.text);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn panics_with_the_lock_of_standard_error() {
+    let _locked = std::io::stderr().lock();
+    let redis = announced(Redis::new());
+    assert_eq!(redis.ask("PING").unwrap(), "+PANG");
+}
+
+#[test]
+fn live_output_does_not_block_the_peers() {
+    run(&["panics_with_the_lock", "--nocapture"]).has(101, 1, 1);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn exits_while_a_server_is_down() {
+    let _redis = crashed();
+    // The thread of the test still runs.
+    std::thread::spawn(|| std::process::exit(0)).join().unwrap()
+}
+
+#[test]
+fn an_exit_does_not_hide_the_crash_in_a_running_test() {
+    let ran = run(&["exits_while_a_server_is_down", "--nocapture"]);
+    assert!(ran.has(101, 1, 0).text.contains("no test expected this"), "{}", ran.text);
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn forks() {
+    unsafe extern "C" {
+        fn fork() -> i32;
+        fn waitpid(pid: i32, status: *mut i32, options: i32) -> i32;
+    }
+    let redis = Redis::new();
+    let mut status = -1;
+    match unsafe { fork() } {
+        0 => std::process::exit(0),
+        child => unsafe { waitpid(child, &raw mut status, 0) },
+    };
+    assert_eq!((status, &*redis.ask("PING").unwrap()), (0, "+PONG"));
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn keeps_its_server_in_a_thread_local() {
+    thread_local!(static SERVER: std::cell::OnceCell<Killing> = const { std::cell::OnceCell::new() });
+    SERVER.with(|server| assert_eq!(server.get_or_init(|| Killing(Redis::new())).0.ask("PING").unwrap(), "+PONG"));
+}
+
+#[test]
+fn a_test_may_fork_and_may_end_its_server_in_a_thread_local() {
+    let ran = run(&["failures::forks", "keeps_its_server_in_a_thread_local"]);
+    assert!(ran.has(0, 0, 0).text.contains("2 passed"), "{}", ran.text);
 }
