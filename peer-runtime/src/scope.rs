@@ -28,6 +28,6 @@ pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use panics::Panicked;
 pub(crate) use printed_panics::PrintedPanic;
 pub(crate) use program::{end_by_harness, let_harness_end};
-pub(crate) use settle::{settle, settle_fully, settle_test, take_panic};
+pub(crate) use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
 pub(crate) use stale::stale_handles;
 pub(crate) use survivors::{UnlinkedExit, has_survivors, remaining_scopes};

@@ -7,6 +7,7 @@
 pub(super) mod conclusion;
 pub(super) mod ended;
 mod evidence;
+mod outputs;
 mod running;
 mod thread;
 
@@ -17,8 +18,8 @@ use std::time::SystemTime;
 use self::running::PlainTest;
 use self::thread::Role;
 use super::declare::BodyError;
-use super::ending;
 use super::outcome::{PanicProblem, Problem};
+use super::{ending, report};
 use crate::diag::failure::{self, Failure};
 use crate::diag::panic::{self, PanicOutput, Record};
 use crate::process::client;
@@ -98,6 +99,10 @@ fn panicked(record: &Record) -> bool {
     // The thread of a `#[peer_test]` has a scope, and that test tells its verdict itself.
     if is_test || !scope::has_entered() && matches!(thread::role(), Role::Test(_)) {
         ending::test_failed();
+    }
+    // The report of a `#[peer_test]` follows the message of the panic, which may have a long backtrace.
+    if !is_test && let Some(crash) = scope::unknown_crash() {
+        report::print_captured(&crash.to_string());
     }
     false
 }

@@ -44,7 +44,7 @@ pub(crate) use exit_guard::fail_process;
 pub(crate) use libtest::Libtest;
 pub(crate) use live::{flush as flush_live, sink as live_sink};
 pub(crate) use plain::problems;
-pub(crate) use plain_test::PlainReport;
+pub(crate) use plain_test::{PlainReport, print_captured};
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{list, print, start};
 #[cfg(feature = "harness")]

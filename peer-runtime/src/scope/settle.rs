@@ -2,10 +2,11 @@
 //! not.
 
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::handle::Scope;
 use super::{current, survivors};
+use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::panic::Record;
 use crate::origin::{self, Incarnation};
 use crate::util::io_thread;
@@ -14,6 +15,8 @@ use crate::util::timeouts::READ;
 /// From the failure of a test until its report stops waiting for peers that are ending at that moment.
 const SETTLED: Duration = Duration::from_millis(50);
 
+/// The same for the line before the message of a panic. The time limit of the test still runs then.
+const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
 /// The same for a report that has no later chance to learn of their end.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
@@ -59,6 +62,14 @@ pub(crate) fn settle_test() {
     if let Some(test) = current::test() {
         settle(&test);
     }
+}
+
+/// The first crash of a linked peer that the calling thread's test does not know of. Waits a moment for peers that are ending.
+pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
+    let test = current::test()?;
+    wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
+    let exits = test.and_outer().flat_map(|scope| scope.incidents().exits());
+    exits.filter(|exit| exit.is_crash() && exit.may_explain(Instant::now())).min_by_key(|exit| exit.at)
 }
 
 /// Keeps a panic for the report of the test that the calling thread belongs to. Returns false if the panic must be

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::conclusion::{Conclusion, Facts, Run, judge};
-use super::evidence;
+use super::{evidence, outputs};
 use crate::harness::declare::BodyError;
 use crate::harness::event::Note;
 use crate::harness::outcome::{AttemptOutcome, Problem};
@@ -46,14 +46,15 @@ pub(super) fn add(mut test: Ended) {
         return WAITING.lock().tests.push(test);
     }
     test.outcome = AttemptOutcome::default();
+    // The last call frees the output, which survivors still add to.
+    let output = scope.output(&[], !scope.is_needed());
+    if !test.seems_failed() {
+        outputs::add(scope.name(), &output);
+    }
     if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
         WAITING.lock().tests.push(test);
     } else {
         report::print_cleared(scope.name(), scope.clear(true));
-    }
-    if !scope.is_needed() {
-        // Frees the output.
-        scope.output(&[], true);
     }
     scope.forget_peers();
 }
@@ -96,6 +97,9 @@ pub(crate) fn conclude(run: Run) -> bool {
         _ => {
             unknown.into_iter().for_each(|(test, directory)| report::print_note(&test, &Note::DirectoryKept(directory)))
         }
+    }
+    if run.has_failed && !run.is_explained {
+        outputs::write();
     }
     has_crash
 }

@@ -40,9 +40,8 @@ impl PlainReport {
     }
 
     /// Prints it on the thread of the test, where libtest captures it.
-    #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
     pub(crate) fn print_captured(&self) {
-        eprintln!("{}", sanitize::for_job(&sanitize::text(self.text.trim_end())));
+        print_captured(self.text.trim_end());
     }
 
     /// Prints it after libtest's own output.
@@ -81,4 +80,10 @@ impl PlainReport {
         #[cfg(feature = "harness")]
         self.page.as_deref().into_iter().for_each(crate::harness::bundle::Bundle::remove);
     }
+}
+
+/// Prints on a thread of a test, where libtest captures it.
+#[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
+pub(crate) fn print_captured(text: &str) {
+    eprintln!("{}", sanitize::for_job(&sanitize::text(text)));
 }

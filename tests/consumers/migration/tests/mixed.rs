@@ -109,7 +109,10 @@ fn synchronous_everywhere(_rank: Rank) -> peer::Result {
 #[peer_test]
 #[ignore = "run by `failures`"]
 fn annotated_meets_a_crash() {
-    failures::meets_a_crash();
+    let redis = failures::crashed();
+    // Unlike `gone`, this does not tell `peer` that the crash is expected.
+    block_on(eventually(Duration::from_secs(60), async || format!("{:?}", redis.0.peer).contains("Down"))).unwrap();
+    redis.0.ask("PING").unwrap();
 }
 
 #[peer_test]
@@ -128,12 +131,13 @@ fn annotated_hangs() {
 fn a_crash_heads_the_report_of_a_synchronous_test() {
     let ran = failures::run(&["annotated_meets_a_crash"]);
     assert_eq!(ran.code, Some(101), "{}", ran.text);
-    let before = ran.text.split_once("peer test `annotated_meets_a_crash` panicked at").expect(&ran.text).0;
-    assert!(
-        before.lines().rev().take(3).any(|line| line.contains("went down: killed by signal 11 (SIGSEGV)")),
-        "{}",
-        ran.text
-    );
+    let section = ran.text.split_once("---- annotated_meets_a_crash stdout ----").expect(&ran.text).1;
+    let lines: Vec<_> = section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY")).collect();
+    let failure = lines.iter().position(|line| line.contains("peer test `annotated_meets_a_crash` panicked at"));
+    // It precedes the standard message of the panic, too.
+    for line in [lines[0], lines[failure.expect(&ran.text) - 1]] {
+        assert!(line.contains("went down: killed by signal 11 (SIGSEGV)"), "{}", ran.text);
+    }
 }
 
 #[test]

@@ -67,7 +67,8 @@ impl Ran {
 
 impl Drop for Ran {
     fn drop(&mut self) {
-        self.directories().iter().for_each(|directory| drop(std::fs::remove_dir_all(directory)));
+        let kept = self.text.lines().filter_map(|line| Some(PathBuf::from(line.split_once("kept directory: ")?.1)));
+        kept.chain(self.directories()).for_each(|directory| drop(std::fs::remove_dir_all(directory)));
     }
 }
 
@@ -76,20 +77,16 @@ fn announced(redis: Redis) -> Redis {
     redis
 }
 
-fn crashed() -> Killing {
+pub fn crashed() -> Killing {
     let redis = Killing(announced(Redis::new()));
     redis.0.crash();
     redis
 }
 
-pub fn meets_a_crash() {
-    assert_eq!(crashed().0.ask("PING").unwrap(), "+PONG");
-}
-
 #[test]
 #[ignore = "run by the test below"]
 fn panics_after_a_crash() {
-    meets_a_crash();
+    assert_eq!(crashed().0.ask("PING").unwrap(), "+PONG");
 }
 
 #[tokio::test]
@@ -175,7 +172,10 @@ fn only_the_test_that_fails_keeps_its_directory() {
 #[test]
 fn a_test_that_returns_an_error_of_its_own_keeps_its_directory() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
-    run(&["wrong_by_error"]).has(101, 1, 0);
+    let ran = run(&["wrong_by_error"]);
+    let (_, rest) = ran.has(101, 1, 0).text.split_once("each plain test is in ").expect(&ran.text);
+    let output = std::fs::read_to_string(rest.split_once("; ").unwrap().0).unwrap();
+    assert!(output.starts_with("---- failures::wrong_by_error ----") && output.contains("Ready to accept"), "{output}");
 }
 
 static PID: Mutex<u32> = Mutex::new(0);
@@ -227,8 +227,6 @@ fn a_thread_loses_its_server() {
 fn the_crash_of_a_server_of_a_thread_fails_the_run() {
     let ran = run(&["a_thread_loses_its_server"]);
     assert!(ran.code == Some(101) && ran.text.contains("no test expected this, so the run fails"), "{}", ran.text);
-    let kept = ran.text.split_once("kept directory: ").expect(&ran.text).1;
-    std::fs::remove_dir_all(kept.trim_end()).unwrap();
 }
 
 static STATIC: LazyLock<Redis> = LazyLock::new(|| announced(Redis::shared()));

@@ -1,0 +1,48 @@
+//! The output of the peers of plain tests that show no sign of failure. One of them may have returned an error.
+
+use std::fmt::Write;
+
+use crate::harness::event::Note;
+use crate::harness::report;
+use crate::scope::{self, Line};
+use crate::util::bounded_log::BoundedLog;
+use crate::util::mutex::Mutex;
+
+/// How many of the last lines of each test are kept.
+const LINES: usize = 1_000;
+/// How many bytes are kept in all: those of the newest tests.
+const BYTES: usize = 16 << 20;
+
+const FILE: &str = "output-of-plain-tests.txt";
+
+/// A section of the file for each test.
+static SECTIONS: Mutex<Option<BoundedLog<String>>> = Mutex::new(None);
+
+pub(super) fn add(test: &str, lines: &[Line]) {
+    if lines.iter().all(|line| line.is_shown) {
+        return;
+    }
+    let first = lines.len().saturating_sub(LINES);
+    let mut section = format!("---- {test} ----\n");
+    if first > 0 {
+        let _ = writeln!(section, "({first} earlier lines are left out)");
+    }
+    section.extend(lines[first..].iter().map(|line| format!("{line}\n")));
+    let bytes = section.len();
+    SECTIONS.lock().get_or_insert_with(|| BoundedLog::new(BYTES)).push(section, bytes);
+}
+
+/// Writes them into the directory of the executable, and says so.
+pub(super) fn write() {
+    let Some((sections, _)) = SECTIONS.lock().take().map(|mut sections| sections.take()) else { return };
+    let written = scope::priv_dir().map_err(std::io::Error::other).and_then(|directory| {
+        let path = directory.join(FILE);
+        std::fs::write(&path, sections.join("\n")).map(|()| path)
+    });
+    let text = match written {
+        Ok(path) => format!("the output of the peers of each plain test is in {}", path.display()),
+        Err(error) => format!("cannot write the output of the peers of the plain tests: {error}"),
+    };
+    let hint = "for the report of a test that has returned an error, run it with `--exact`";
+    report::print_note("", &Note::Problem(format!("{text}; {hint}")));
+}
