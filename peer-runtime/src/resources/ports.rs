@@ -62,7 +62,7 @@ fn lease() -> Result<(u16, NameLease), Error> {
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
     let ports = ports();
     for _ in 0..ports.len() {
-        let port = ports[turn.fetch_add(1, Ordering::Relaxed) % ports.len()];
+        let Some(port) = ports.get(turn.fetch_add(1, Ordering::Relaxed) % ports.len()) else { break };
         match NameLease::take(format!("peer-port/{port}").as_bytes()) {
             Ok(held) if is_free(port).map_err(|error| failed(&error))? => return Ok((port, held)),
             Ok(_) => {}
@@ -120,21 +120,47 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
 /// All ports that may be leased. If possible, they are below the range of outgoing connections, which could take the
 /// port of a node that restarts, and above the well-known services. Servers that derive a second port by adding to the
 /// first, as redis does, refuse the ports above that range.
-fn ports() -> &'static [u16] {
-    static PORTS: OnceLock<Vec<u16>> = OnceLock::new();
+fn ports() -> &'static PortSet {
+    static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))
 }
 
-fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> Vec<u16> {
-    let is_reserved = |port: &u16| reserved.iter().any(|range| range.contains(port));
-    let all: Vec<u16> = (UNPRIVILEGED..=u16::MAX).filter(|port| !is_reserved(port)).collect();
-    let fixed: Vec<u16> = all.iter().copied().filter(|port| !ephemeral.contains(port)).collect();
-    let high: Vec<u16> = fixed.iter().copied().filter(|port| *port >= LOWEST).collect();
-    let below: Vec<u16> = high.iter().copied().filter(|port| port < ephemeral.start()).collect();
+fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
+    let all = reserved.iter().fold(PortSet(vec![UNPRIVILEGED..=u16::MAX]), |ports, range| ports.without(range));
+    let fixed = all.without(ephemeral);
+    let high = fixed.without(&(0..=LOWEST - 1));
+    let below = high.without(&(*ephemeral.start()..=u16::MAX));
     if below.len() >= ENOUGH {
         return below;
     }
-    [high, fixed, all].into_iter().find(|ports| !ports.is_empty()).unwrap_or_default()
+    [high, fixed].into_iter().find(|ports| ports.len() > 0).unwrap_or(all)
+}
+
+/// Ranges in ascending order. Listing their ports would cost each test process 10 ms without optimization.
+struct PortSet(Vec<RangeInclusive<u16>>);
+
+impl PortSet {
+    fn len(&self) -> usize {
+        self.0.iter().map(ExactSizeIterator::len).sum()
+    }
+
+    fn get(&self, index: usize) -> Option<u16> {
+        let mut left = index;
+        self.0.iter().find_map(|range| {
+            let found = range.clone().nth(left);
+            left = left.saturating_sub(range.len());
+            found
+        })
+    }
+
+    fn without(&self, other: &RangeInclusive<u16>) -> Self {
+        let rest = self.0.iter().flat_map(|own| {
+            let before = other.start().checked_sub(1).map(|last| *own.start()..=last.min(*own.end()));
+            let after = other.end().checked_add(1).map(|first| first.max(*own.start())..=*own.end());
+            before.into_iter().chain(after)
+        });
+        Self(rest.filter(|range| !range.is_empty()).collect())
+    }
 }
 
 #[cfg(test)]
@@ -157,6 +183,10 @@ mod tests {
 
     #[test]
     fn the_best_ports_are_selected() {
+        let select = |ephemeral: &_, reserved: &[_]| {
+            let ports = select(ephemeral, reserved);
+            (0..).map_while(|index| ports.get(index)).collect::<Vec<_>>()
+        };
         let ports = select(&EPHEMERAL, &[20_000..=20_000, 61_000..=61_009]);
         assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 - 1));
         assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
