@@ -98,7 +98,9 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
 impl Drop for PlainTest {
     fn drop(&mut self) {
         if self.pid != std::process::id() {
-            return std::mem::forget(self.watch.take());
+            // Dropping it would take a lock of the I/O thread.
+            let _leaked = std::mem::ManuallyDrop::new(self.watch.take());
+            return;
         }
         ending::plain_test_ended(&self.scope);
         let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
