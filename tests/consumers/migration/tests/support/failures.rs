@@ -202,13 +202,13 @@ fn a_server_ends_with_its_plain_test() {
 #[ignore = "run by the test below"]
 fn waits_for_ever_after_a_crash_of_a_link() {
     let node = block_on(ct_peer!({ peer_down: PeerDown::Crash })).unwrap();
-    node.cast(abort, ());
+    node.cast(give_up, ());
     let _ = block_on(mailbox::<u32>("never").recv_within(peer::UNLIMITED));
 }
 
 #[remote]
-fn abort() {
-    std::process::exit(3);
+fn give_up() {
+    peer::node::halt(3)
 }
 
 #[test]
@@ -386,6 +386,7 @@ fn live_output_does_not_block_the_peers() {
 
 #[test]
 #[ignore = "run by the test below"]
+#[expect(clippy::disallowed_methods, reason = "the call of `exit` is what this tests")]
 fn exits_while_a_server_is_down() {
     let _redis = crashed();
     // The thread of the test still runs.
@@ -400,6 +401,7 @@ fn an_exit_does_not_hide_the_crash_in_a_running_test() {
 
 #[test]
 #[ignore = "run by the test below"]
+#[expect(clippy::disallowed_methods, reason = "the call of `exit` is what this tests")]
 fn forks() {
     unsafe extern "C" {
         fn fork() -> i32;
