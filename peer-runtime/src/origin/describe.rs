@@ -13,6 +13,7 @@ use super::kind::PeerKind;
 use super::pending_calls::CallInFlight;
 use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
+use crate::diag::node_id::NodeId;
 use crate::diag::state::PeerState;
 use crate::util::sanitize;
 use crate::util::timeouts::{self, Deadline};
@@ -182,6 +183,10 @@ impl Snapshot {
 
     pub(crate) fn name(&self) -> &str {
         &self.peer.identity.name
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId::named(self.name())
     }
 
     pub(crate) fn node(&self) -> String {

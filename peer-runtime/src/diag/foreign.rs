@@ -1,0 +1,5 @@
+//! Reads text that others wrote: the output of servers, and the errors of their clients.
+//!
+//! No other module looks for words in a text, and this one is never given a text of this crate.
+
+pub(crate) mod log_lines;
