@@ -1,6 +1,7 @@
 //! Diagnostics: errors, panics, exit reasons and stack frames.
 
 pub(crate) mod caveat;
+pub(crate) mod crash_report;
 pub(crate) mod error;
 pub(crate) mod failure;
 pub(crate) mod fault_band;

@@ -7,6 +7,7 @@ use std::time::Instant;
 use crate::api::observation::Observations;
 use crate::api::options::Crashes;
 use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
+use crate::diag::location::Location;
 
 /// The end of a peer that the test did not request, or not in this way.
 #[derive(Debug)]
@@ -16,6 +17,8 @@ pub(crate) struct UnexpectedExit {
     pub(crate) ending: Ending,
     /// The part of its last output that explains the end.
     pub(crate) explanation: Option<String>,
+    /// The location of the panic or the crash that ended it, which `explanation` names.
+    pub(crate) location: Option<Location>,
     /// When the process began to end.
     pub(crate) at: Instant,
     pub(crate) is_tool: bool,
@@ -39,6 +42,12 @@ impl UnexpectedExit {
         self.ending.cause() == Cause::FailedStop
     }
 
+    /// Says in one line how it ended, without the name of the node: `went down: exit status 3`.
+    pub(crate) fn what_happened(&self) -> String {
+        let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
+        format!("{what}: {}", self.ending.exit.explained(self.explanation.as_deref()))
+    }
+
     /// Whether this exit can explain a failure at `time`: it came earlier, and the test did not know of it.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
         let observed = self.observations.until(time);
@@ -60,7 +69,6 @@ impl UnexpectedExit {
 /// Formats the exit in one line.
 impl fmt::Display for UnexpectedExit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
-        write!(f, "`{}` {what}: {}", self.node, self.ending.exit.explained(self.explanation.as_deref()))
+        write!(f, "`{}` {}", self.node, self.what_happened())
     }
 }

@@ -6,18 +6,18 @@
 mod frames;
 mod hook;
 mod list;
-mod logged;
 mod payload;
 mod remote;
 
+pub(crate) use super::foreign::logged_panic::logged;
+pub(crate) use super::foreign::printed_panic::printed_location;
 pub(crate) use frames::{Frames, users_location};
 pub(crate) use hook::last;
 pub(crate) use hook::{
-    ABORTING, BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught,
-    printed_location, record_panics, when_and_where,
+    BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught, record_panics,
+    when_and_where,
 };
 pub(crate) use list::{LIST, Listed};
-pub(crate) use logged::logged;
 pub(crate) use payload::{Skip, message, quietly};
 pub use remote::RemotePanic;
 pub(crate) use remote::{REMOTE_BACKTRACE, RemoteBacktrace, caught, caught_at};

@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use crate::os::crash_notice::{CrashNotice, CrashReport};
+use crate::diag::crash_report::CrashReport;
+use crate::diag::foreign::last_words::LastWords;
+use crate::diag::location::Location;
+use crate::os::crash_notice::CrashNotice;
 use crate::stacks;
 use crate::util::mutex::Mutex;
 use crate::util::threads;
@@ -23,8 +26,23 @@ pub(super) struct CrashSite {
 enum Site {
     #[default]
     Unknown,
-    Looking(oneshot::Receiver<(Option<String>, String)>),
+    Looking(oneshot::Receiver<CrashReport>),
     Known(CrashReport),
+}
+
+/// Explains the end of a process.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Explanation {
+    /// One line.
+    pub(super) text: String,
+    /// The location of the panic or the crash, which the text names.
+    pub(super) location: Option<Location>,
+}
+
+impl Explanation {
+    pub(super) fn without_location(text: impl Into<String>) -> Self {
+        Self { text: text.into(), location: None }
+    }
 }
 
 impl CrashSite {
@@ -37,7 +55,8 @@ impl CrashSite {
         {
             // This is slow, and must not block the I/O thread. Without a thread, the place stays unknown.
             let (found, place) = oneshot::channel();
-            let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
+            let report = |(place, details)| CrashReport { place, details, ..CrashReport::default() };
+            let find = move || drop(found.send(report(stacks::describe(&crash)))); // The peer may be gone.
             *site = threads::spawn("peer-names", find).map_or(Site::Unknown, |_| Site::Looking(place));
         }
     }
@@ -62,9 +81,7 @@ impl CrashSite {
                 found = looking => found.ok(),
                 () = Deadline::after(NAMES).passed() => None,
             };
-            *self.site.lock() = found.map_or(Site::Unknown, |(place, details)| {
-                Site::Known(CrashReport { place, details, is_overflow: false })
-            });
+            *self.site.lock() = found.map_or(Site::Unknown, Site::Known);
         }
     }
 
@@ -82,13 +99,21 @@ impl CrashSite {
     }
 
     /// Adds the place to `said`, the last words of the node that explain its end.
-    pub(super) fn explain(&self, said: Option<String>) -> Option<String> {
-        let Site::Known(report) = &*self.site.lock() else { return said };
-        match (said.or_else(|| report.is_overflow.then(|| "stack overflow".to_owned())), &report.place) {
+    pub(super) fn explain(&self, said: Option<LastWords>) -> Option<Explanation> {
+        let said = match &said {
             // The place of a panic says more than that of the exit after it.
-            (Some(said), Some(place)) if !said.starts_with("panicked at ") => Some(format!("{said}, {place}")),
-            (said, place) => said.or_else(|| place.clone()),
-        }
+            Some(panic @ LastWords::Panic { location, .. }) => {
+                return Some(Explanation { text: panic.to_string(), location: Some(location.clone()) });
+            }
+            Some(LastWords::Line(line)) => Some(line.as_str()),
+            None => None,
+        };
+        let Site::Known(report) = &*self.site.lock() else { return said.map(Explanation::without_location) };
+        let text = match (said.or(report.is_overflow.then_some("stack overflow")), report.place.as_deref()) {
+            (Some(said), Some(place)) => format!("{said}, {place}"),
+            (said, place) => said.or(place)?.to_owned(),
+        };
+        Some(Explanation { text, location: report.location.clone() })
     }
 
     /// What a crash dump has besides the place.
@@ -97,5 +122,26 @@ impl CrashSite {
             Site::Known(report) => report.details.clone(),
             _ => String::new(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_location_is_that_of_the_panic_or_else_that_of_the_crash() {
+        let (site, at) = (CrashSite::default(), |text| Location::parse(text).unwrap());
+        let explained = |text: &str, location| Some(Explanation { text: text.to_owned(), location });
+        let line = || Some(LastWords::Line("panicked at noon".to_owned()));
+        assert_eq!(site.explain(line()), explained("panicked at noon", None));
+
+        let (place, location) = (Some("at src/exit.rs:7:5".to_owned()), Some(at("src/exit.rs:7:5")));
+        site.set(CrashReport { place, location: location.clone(), ..CrashReport::default() });
+        assert_eq!(site.explain(None), explained("at src/exit.rs:7:5", location.clone()));
+        assert_eq!(site.explain(line()), explained("panicked at noon, at src/exit.rs:7:5", location));
+        let panic = LastWords::Panic { location: at("src/kv.rs:3:5"), message: "no quorum".to_owned() };
+        let expected = explained("panicked at src/kv.rs:3:5: no quorum", Some(at("src/kv.rs:3:5")));
+        assert_eq!(site.explain(Some(panic)), expected);
     }
 }

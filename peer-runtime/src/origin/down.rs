@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::crash_site::Explanation;
 use super::describe::describe;
 use super::handle::LaunchSpec;
 use super::incarnation::Incarnation;
@@ -55,13 +56,16 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
 
 fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -> UnexpectedExit {
     let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
-        Some(limit) if ending.cause() == Cause::FailedStop => Some(format!("it took longer than {}", display(limit))),
+        Some(limit) if ending.cause() == Cause::FailedStop => {
+            Some(Explanation::without_location(format!("it took longer than {}", display(limit))))
+        }
         _ => peer.explanation(&ending.exit),
     };
     UnexpectedExit {
         node: peer.identity.name.to_string(),
         ending: ending.clone(),
-        explanation,
+        location: explanation.as_ref().and_then(|it| it.location.clone()),
+        explanation: explanation.map(|it| it.text),
         at,
         is_tool: peer.identity.kind == PeerKind::Tool,
         policy: policy(&peer.identity.options, ending.cause(), has_started),

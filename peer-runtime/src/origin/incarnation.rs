@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::console::Console;
-use super::crash_site::CrashSite;
+use super::crash_site::{CrashSite, Explanation};
 use super::erlang_peer::ErlangPeer;
 use super::identity::Identity;
 use super::life::{Life, Status};
@@ -79,16 +79,17 @@ impl Incarnation {
     }
 
     /// What explains in one line that the peer went down for `reason`: its last words, and where it was.
-    pub(super) fn explanation(&self, reason: &Reason) -> Option<String> {
+    pub(super) fn explanation(&self, reason: &Reason) -> Option<Explanation> {
         if let Some(error) = self.process.keeper_error() {
-            return Some(format!("the keeper failed: {error}"));
+            return Some(Explanation::without_location(format!("the keeper failed: {error}")));
         }
-        self.erlang.slogan().or_else(|| self.crash_site.explain(self.console.tail().explanation(reason)))
+        let slogan = self.erlang.slogan().map(Explanation::without_location);
+        slogan.or_else(|| self.crash_site.explain(self.console.tail().last_words(reason)))
     }
 
     /// The reason as text, with its explanation.
     pub(super) fn explain(&self, reason: &Reason) -> String {
-        reason.explained(self.explanation(reason).as_deref())
+        reason.explained(self.explanation(reason).map(|it| it.text).as_deref())
     }
 
     pub(super) fn error(&self, kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Error {

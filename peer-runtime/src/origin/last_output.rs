@@ -2,32 +2,14 @@
 
 use std::collections::VecDeque;
 
-use crate::diag::panic::{ABORTING, printed_location};
+use crate::diag::foreign::last_words::{self, LastWords};
 use crate::diag::reason::Reason;
-use crate::util::truncate;
 
 /// The bytes of a peer's output that are kept for reports.
 const KEPT: usize = 64 << 10;
 
-/// The longest line that explains an exit, in bytes.
-const LONGEST: usize = 300;
 /// The prefix of lines that this crate prints.
 const NOTE: &str = "[peer] ";
-
-/// What the standard libraries of Rust, C and C++ print before they abort a process.
-const ABORTS: [&str; 6] = [
-    "has overflowed its stack",
-    "memory allocation of ",
-    "fatal runtime error: ",
-    "ssertion ",
-    "terminate called ",
-    "*** stack smashing detected ***",
-];
-const ABORTED: Reason = Reason::Killed(6);
-/// The file in which the standard library itself panics.
-const PANICKING: &str = "core/src/panicking.rs";
-/// The exit status of a program whose main panicked.
-const PANICKED: Reason = Reason::Exited(101);
 
 /// The newest bytes that a peer printed.
 #[derive(Debug)]
@@ -57,42 +39,15 @@ impl Tail {
 
     /// Returns what explains, in one line, that the peer went down for `reason`: the message of an abort, the last
     /// panic, or the last line of a program that failed.
-    pub(crate) fn explanation(&self, reason: &Reason) -> Option<String> {
-        if !matches!(reason, Reason::Exited(1..) | &ABORTED) {
-            return None;
-        }
+    pub(crate) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.starts_with(NOTE)).collect();
-        let last = |matches: &dyn Fn(&str) -> bool| lines.iter().rposition(|line| matches(line));
-        if *reason == ABORTED
-            && let Some(at) = ABORTS.iter().find_map(|abort| last(&|line| line.contains(abort)))
-        {
-            return Some(lines[at].to_owned());
-        }
-        if matches!(reason, &ABORTED | &PANICKED)
-            // The standard library's own panic only says that a panic cannot unwind.
-            && let Some(at) = last(&|line| printed_location(line).is_some_and(|place| !place.contains(PANICKING)))
-        {
-            let location = printed_location(lines[at])?;
-            let message = truncate::start(lines.get(at + 1).unwrap_or(&""), LONGEST);
-            return Some(format!("panicked at {location}: {message}"));
-        }
-        let mut words = last(&|line| !line.is_empty())?;
-        if lines[words].contains("--help") {
-            // After a wrong option, many programs end with this hint.
-            let is_error = |line: &&str| line.starts_with("error");
-            let is_text = |line: &&str| !line.is_empty();
-            let before = &lines[..words];
-            words = before.iter().rposition(is_error).or_else(|| before.iter().rposition(is_text)).unwrap_or(words);
-        }
-        matches!(reason, Reason::Exited(_)).then(|| truncate::start(lines[words], LONGEST).to_owned())
+        LastWords::find(&lines, reason)
     }
 
     /// Whether the last panic aborts the process, but has not done so yet: its backtrace takes up to a second.
     pub(crate) fn is_about_to_abort(&self) -> bool {
-        let text = self.text();
-        let rest = text.rsplit_once("panicked at ").and_then(|(_, panic)| Some(panic.split_once('\n')?.1));
-        rest.is_some_and(|rest| ABORTING.iter().any(|it| rest.starts_with(it)) && !rest.contains("aborting."))
+        last_words::is_about_to_abort(&self.text())
     }
 
     fn text(&self) -> String {
@@ -106,7 +61,7 @@ impl Tail {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
         let from = lines.len().saturating_sub(count);
-        let cause = |line: &&str| line.contains("panicked at") || line.contains("fatal runtime error");
+        let cause = |line: &&str| last_words::begins_crash(line);
         match lines[..from].iter().rposition(cause).filter(|_| !lines[from..].iter().any(cause)) {
             Some(at) => {
                 let (to, rest) = (at + count / 2, lines.len() - (count - count / 2));
@@ -121,6 +76,9 @@ impl Tail {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const ABORTED: Reason = Reason::Killed(6);
+    const PANICKED: Reason = Reason::Exited(101);
 
     fn lines(numbers: std::ops::Range<u32>) -> Vec<String> {
         numbers.map(|number| format!("line {number}")).collect()
@@ -137,7 +95,7 @@ mod tests {
         let explanation = |text: &str, reason| {
             let mut tail = Tail::default();
             tail.push(text.as_bytes());
-            tail.explanation(&reason)
+            tail.last_words(&reason).map(|words| words.to_string())
         };
         let panic = "ready\nthread 'main' panicked at src/main.rs:3:5:\nno quorum\nnote: run with `RUST_BACKTRACE=1`\n";
         let explained = Some("panicked at src/main.rs:3:5: no quorum".to_owned());

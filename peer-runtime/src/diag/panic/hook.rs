@@ -12,16 +12,13 @@ use super::frames::{self, Frames};
 use super::list::{LIST, Listed};
 use super::payload;
 use crate::diag::failure;
+use crate::diag::foreign::last_words::ABORTING;
 use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
 use crate::util::timeouts::BACKTRACE;
 
 /// How many records are kept. Calls in progress need them, and origins that may still request the backtrace.
 const REMEMBERED: usize = 256;
-
-/// The messages of the standard library for a panic that aborts the process.
-pub(crate) const ABORTING: [&str; 2] =
-    ["panic in a destructor during cleanup", "panic in a function that cannot unwind"];
 
 pub(super) const UNKNOWN: &str = "unknown place";
 
@@ -186,15 +183,6 @@ fn print(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// The location in the first line that the standard library, or a node, prints for a panic.
-pub(crate) fn printed_location(line: &str) -> Option<&str> {
-    let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
-    let location = location.strip_suffix(':')?;
-    let mut parts = location.rsplitn(3, ':');
-    let is_number = |part: Option<&str>| part.is_some_and(|part| part.parse::<u32>().is_ok());
-    (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some()).then_some(location)
-}
-
 /// Begins the first line of a printed backtrace; the location of its panic and a colon follow.
 pub(crate) const BACKTRACE_OF: &str = "backtrace of the panic at ";
 
@@ -221,18 +209,4 @@ fn print_backtrace(location: String, frames: Frames, aborts: bool) {
 /// Waits until all backtraces are printed. Runs at the end of the process.
 pub(crate) extern "C" fn finish_printing() {
     PRINTED.wait_while_for(PRINTING.lock(), BACKTRACE, |printing| *printing > 0);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_printed_panic_is_recognised_by_its_first_line() {
-        let location = printed_location;
-        assert_eq!(location("thread 'main' panicked at src/main.rs:3:5:"), Some("src/main.rs:3:5"));
-        assert_eq!(location("thread 'kv-1' (4711) panicked at /a b/c.rs:31:15:"), Some("/a b/c.rs:31:15"));
-        assert_eq!(location("the thread 'main' panicked at src/main.rs:3:5:"), None);
-        assert_eq!(location("thread 'main' panicked at dinner:"), None);
-    }
 }

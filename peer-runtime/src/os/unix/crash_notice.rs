@@ -7,8 +7,6 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
-use serde::{Deserialize, Serialize};
-
 /// Begins the line. Programs do not print its first character.
 const MARK: &str = "\x1epeer looks at ";
 /// No line is longer: each of its four numbers has at most 16 digits.
@@ -21,16 +19,6 @@ pub(crate) type FrameRegisters = [u64; 4];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CrashNotice {
     pub(crate) registers: FrameRegisters,
-}
-
-/// Where a process was when it crashed.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct CrashReport {
-    /// The user's source location, or another explanation.
-    pub(crate) place: Option<String>,
-    /// What a crash dump has besides.
-    pub(crate) details: String,
-    pub(crate) is_overflow: bool,
 }
 
 /// A text of limited size, since a signal handler may not allocate.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::keeper::{ProcessEvent, ProcessRequest};
-use crate::os::crash_notice::CrashReport;
+use crate::diag::crash_report::CrashReport;
 use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.

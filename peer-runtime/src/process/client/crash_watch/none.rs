@@ -1,8 +1,8 @@
 //! Without the feature `stacks`, only the exit status shows a crash.
 
 use super::tracing::Tracing;
+use crate::diag::crash_report::CrashReport;
 use crate::diag::reason::Reason;
-use crate::os::crash_notice::CrashReport;
 use crate::protocol::wire::keeper::{Condition, Look};
 
 #[derive(Debug)]

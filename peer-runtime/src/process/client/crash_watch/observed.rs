@@ -5,7 +5,8 @@ use std::os::unix::process::ExitStatusExt;
 
 use rustix::process::Signal;
 
-use crate::os::crash_notice::{CrashNotice, CrashReport, FrameRegisters};
+use crate::diag::crash_report::CrashReport;
+use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::os::{self, Stop, StopCause, ThreadStatus};
 use crate::stacks::{self, Handler, InHandler, Sample};
 
@@ -117,6 +118,6 @@ impl Site {
     /// Names the frames, which is slow.
     pub(super) fn report(&self) -> CrashReport {
         let (place, details) = stacks::describe(&self.sample);
-        CrashReport { place, details, is_overflow: self.is_overflow }
+        CrashReport { place, details, is_overflow: self.is_overflow, location: None }
     }
 }

@@ -1,0 +1,42 @@
+//! Where a process was when it crashed.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::diag::location::Location;
+
+/// Where a process was when it crashed. A relay sends it as the last part of a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CrashReport {
+    /// Says where the user's code was, or gives another explanation.
+    pub(crate) place: Option<String>,
+    /// What a crash dump has besides.
+    pub(crate) details: String,
+    pub(crate) is_overflow: bool,
+    /// The source location that `place` names. The message of an older relay ends before this field.
+    #[serde(deserialize_with = "unless_absent")]
+    pub(crate) location: Option<Location>,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn unless_absent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Location>, D::Error> {
+    Ok(Option::deserialize(deserializer).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type WithoutLocation = (Option<String>, String, bool);
+
+    #[test]
+    fn a_report_is_understood_with_and_without_its_location() {
+        let older: WithoutLocation = (Some("at src/kv.rs:7:5".to_owned()), "frames".to_owned(), true);
+        let (place, details, is_overflow) = older.clone();
+        let report = CrashReport { place, details, is_overflow, location: Location::parse("src/kv.rs:7:5") };
+        let bytes = postcard::to_stdvec(&report).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
+        assert_eq!(postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(), older);
+        let bytes = postcard::to_stdvec(&older).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), CrashReport { location: None, ..report });
+    }
+}

@@ -1,0 +1,24 @@
+//! Recognises a panic that the standard panic hook has printed.
+
+/// The location in the first line that the standard library, or a node, prints for a panic.
+pub(crate) fn printed_location(line: &str) -> Option<&str> {
+    let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
+    let location = location.strip_suffix(':')?;
+    let mut parts = location.rsplitn(3, ':');
+    let is_number = |part: Option<&str>| part.is_some_and(|part| part.parse::<u32>().is_ok());
+    (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some()).then_some(location)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_printed_panic_is_recognised_by_its_first_line() {
+        let location = printed_location;
+        assert_eq!(location("thread 'main' panicked at src/main.rs:3:5:"), Some("src/main.rs:3:5"));
+        assert_eq!(location("thread 'kv-1' (4711) panicked at /a b/c.rs:31:15:"), Some("/a b/c.rs:31:15"));
+        assert_eq!(location("the thread 'main' panicked at src/main.rs:3:5:"), None);
+        assert_eq!(location("thread 'main' panicked at dinner:"), None);
+    }
+}
