@@ -55,8 +55,7 @@ impl CrashSite {
         {
             // This is slow, and must not block the I/O thread. Without a thread, the place stays unknown.
             let (found, place) = oneshot::channel();
-            let report = |(place, details)| CrashReport { place, details, ..CrashReport::default() };
-            let find = move || drop(found.send(report(stacks::describe(&crash)))); // The peer may be gone.
+            let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
             *site = threads::spawn("peer-names", find).map_or(Site::Unknown, |_| Site::Looking(place));
         }
     }

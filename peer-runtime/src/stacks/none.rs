@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use super::view::{Functions, Hang, NodeStacks};
+use crate::diag::crash_report::CrashReport;
 use crate::os::crash_notice::CrashNotice;
 
 #[derive(Clone, Default)]
@@ -49,8 +50,8 @@ pub(crate) fn of_crash(_: u32, _: CrashNotice) -> Option<()> {
     None
 }
 
-pub(crate) fn describe((): &()) -> (Option<String>, String) {
-    (None, String::new())
+pub(crate) fn describe((): &()) -> CrashReport {
+    CrashReport::default()
 }
 
 pub(crate) struct OwnStack;

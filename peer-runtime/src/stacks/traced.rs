@@ -39,6 +39,8 @@ pub(crate) use unanswered::Watch;
 
 use super::view::{Functions, Hang, NodeStacks};
 use crate::api::codec;
+use crate::diag::crash_report::CrashReport;
+use crate::diag::location::Location;
 use crate::diag::stack_frame::StackFrame;
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
@@ -167,13 +169,15 @@ impl OwnThread {
 
 /// Says where the user's code was in a thread that crashed. Also returns what a crash dump has besides: the memory of the
 /// process, and all frames of the thread.
-pub(crate) fn describe(crash: &Sample) -> (Option<String>, String) {
+pub(crate) fn describe(crash: &Sample) -> CrashReport {
     let frames = frames(Lines::All, crash).unwrap_or_default();
     let status = |name| crash.status(name).unwrap_or("unknown");
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
     text.extend(frames.iter().map(sampled::line));
-    (place::place(if crash.has_overflowed() { place::recursion(&frames) } else { &frames }), text)
+    let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
+    let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| Location::parse(it.location.as_ref()?));
+    CrashReport { place: place::place(frames), details: text, is_overflow: false, location }
 }
 
 /// The frames of its first thread.

@@ -117,7 +117,6 @@ impl Site {
 
     /// Names the frames, which is slow.
     pub(super) fn report(&self) -> CrashReport {
-        let (place, details) = stacks::describe(&self.sample);
-        CrashReport { place, details, is_overflow: self.is_overflow, location: None }
+        CrashReport { is_overflow: self.is_overflow, ..stacks::describe(&self.sample) }
     }
 }
