@@ -2,15 +2,17 @@
 
 use std::time::Instant;
 
-use super::view::{Functions, Hang, NodeStacks};
+use super::hang::Hang;
+use super::view::{Functions, NodeStacks};
 use crate::diag::crash_report::CrashReport;
+use crate::diag::node_id::NodeId;
 use crate::os::crash_notice::CrashNotice;
 
 #[derive(Clone, Default)]
 pub(crate) struct Stacks;
 
 impl Stacks {
-    pub(crate) fn of(_: Vec<(String, Option<u32>)>, _: impl Fn(&str) -> Vec<u8>) -> Self {
+    pub(crate) fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Vec<u8>) -> Self {
         Self
     }
 
@@ -26,10 +28,15 @@ impl Stacks {
         true
     }
 
-    pub(crate) fn inspect(&self, _: Instant, _: bool) {}
+    pub(crate) fn inspect(&self, _: Instant, _: bool, _: &Functions) {}
 
-    pub(crate) fn hang(&self, _: &str) -> Hang {
+    pub(crate) fn hang(&self) -> Hang {
         Hang::default()
+    }
+
+    #[cfg(feature = "harness")]
+    pub(crate) fn connections(&self) -> &[super::view::Connection] {
+        &[]
     }
 
     pub(crate) fn running(&self, _: &Functions) -> Vec<(String, String, String)> {

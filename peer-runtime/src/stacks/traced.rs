@@ -2,19 +2,26 @@
 
 mod actor;
 mod budget;
-mod copies;
-mod evidence;
+mod chains;
+mod connections;
 mod exchange;
+mod findings;
 #[cfg(fuzzing)]
 pub(crate) mod garbage;
 mod graph;
 mod handler;
+mod holders;
 mod inspect;
+mod listing;
+mod looks;
 mod memory;
 mod module;
+mod movement;
 mod names;
 mod place;
 mod progress;
+mod requests;
+mod running;
 mod sample;
 mod sampled;
 mod sections;
@@ -25,22 +32,24 @@ mod thread;
 mod unanswered;
 mod units;
 mod unwind;
-mod waits;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
+use progress::Baseline;
 pub(crate) use sample::Sample;
 use sample::{Copied, ThreadSample};
 use sampled::{Node, Sampled};
 pub(crate) use unanswered::Watch;
 
-use super::view::{Functions, Hang, NodeStacks};
+use super::hang::Hang;
+use super::view::{Functions, NodeStacks};
 use crate::api::codec;
 use crate::diag::crash_report::CrashReport;
 use crate::diag::location::Location;
+use crate::diag::node_id::NodeId;
 use crate::diag::stack_frame::StackFrame;
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
@@ -56,45 +65,54 @@ pub(crate) struct Stacks(Arc<Sampled>);
 impl Stacks {
     /// Samples the processes of these nodes, which have a pid if they run on this machine. For one that does not, or that
     /// the kernel refuses to trace, `ask` returns its [`copied`]. Leaves out the nodes that do not answer either.
-    pub(crate) fn of(nodes: Vec<(String, Option<u32>)>, ask: impl Fn(&str) -> Vec<u8>) -> Self {
+    pub(crate) fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Vec<u8>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
-        let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((node, pid), traced)| {
+        let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
+        let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
+            let baseline =
+                pid.filter(|_| traced.is_some()).map(|pid| Baseline::take(pid, &unchanged)).unwrap_or_default();
             let copied = || {
-                let copied: Copied = codec::from_postcard(&ask(&node)).ok()?;
+                let copied: Copied = codec::from_postcard(&ask(&id.name)).ok()?;
                 match pid {
                     Some(pid) => Sample::copied(pid, copied.threads).ok(),
                     None => Sample::elsewhere(copied).ok(),
                 }
             };
             let sample = traced.or_else(copied)?;
-            Some(Node { name: node, pid, sample })
+            Some(Node { id, pid, sample, baseline })
         });
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
-    /// Reads the tasks of the nodes, which must still run, and ranks them with the threads. An interrupt leaves less time.
-    pub(crate) fn inspect(&self, failed_at: Instant, is_interrupted: bool) {
-        self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN });
+    /// Reads the tasks of the nodes, which must still run, and follows their waits. An interrupt leaves less time.
+    pub(crate) fn inspect(&self, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
+        self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN }, functions);
     }
 
-    /// What may keep the nodes from answering. `failure` is the failure of the test.
-    pub(crate) fn hang(&self, failure: &str) -> Hang {
-        waits::hang(&self.0, failure)
+    /// What may keep the nodes from answering.
+    pub(crate) fn hang(&self) -> Hang {
+        self.0.found.get().map(|found| found.hang.clone()).unwrap_or_default()
+    }
+
+    /// The connections of this process to the nodes.
+    #[cfg(feature = "harness")]
+    pub(crate) fn connections(&self) -> &[super::view::Connection] {
+        self.0.found.get().map_or(&[], |found| &found.connections)
     }
 
     /// The remote functions that the nodes run: the node, the function, and where it is.
     pub(crate) fn running(&self, functions: &Functions) -> Vec<(String, String, String)> {
-        self.0.threads().flat_map(|(node, threads)| waits::running(node, threads, functions)).collect()
+        self.0.threads().flat_map(|(node, threads)| running::running(&node.id.name, threads, functions)).collect()
     }
 
     /// The threads and tasks of each node.
     pub(crate) fn nodes(&self) -> Vec<NodeStacks> {
-        self.0.views()
+        self.0.found.get().map(|found| found.nodes.clone()).unwrap_or_default()
     }
 
     /// The directory in which the program of a node was compiled, if that is known.
     pub(crate) fn root(&self, node: &str) -> Option<&'static str> {
-        Some(module::executable(&self.0.nodes.iter().find(|it| it.name == node)?.sample)?.0.root())
+        Some(module::executable(&self.0.nodes.iter().find(|it| *it.id.name == *node)?.sample)?.0.root())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -103,7 +121,7 @@ impl Stacks {
 
     /// Where the threads of all nodes are; empty if there are no stacks.
     pub(crate) fn text(&self) -> String {
-        self.0.text()
+        self.nodes().iter().map(listing::text).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -174,7 +192,7 @@ pub(crate) fn describe(crash: &Sample) -> CrashReport {
     let status = |name| crash.status(name).unwrap_or("unknown");
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
-    text.extend(frames.iter().map(sampled::line));
+    text.extend(frames.iter().map(listing::line));
     let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
     let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| Location::parse(it.location.as_ref()?));
     CrashReport { place: place::place(frames), details: text, is_overflow: false, location }

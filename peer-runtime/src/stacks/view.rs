@@ -1,5 +1,8 @@
 //! The threads and tasks of a node, as plain data for reports.
 
+use std::time::Instant;
+
+use crate::diag::node_id::NodeId;
 use crate::diag::stack_frame::StackFrame;
 
 /// The threads and tasks of one node.
@@ -10,6 +13,8 @@ pub(crate) struct NodeStacks {
     pub(crate) stacks: Vec<Stack>,
     /// What is missing, and why.
     pub(crate) notes: Vec<String>,
+    /// Says how old its tasks are, if they were read from a copy.
+    pub(crate) copied: Option<String>,
 }
 
 /// Threads or tasks that have the same frames.
@@ -34,26 +39,14 @@ pub(crate) struct Functions {
     pub(crate) in_flight: Vec<(String, String)>,
 }
 
-/// What may keep nodes from answering. Each text begins with the name of its node.
-#[derive(Default)]
-pub(crate) struct Hang {
-    pub(crate) stopped: Option<String>,
-    pub(crate) deadlock: Option<String>,
-    /// Whether a timer in the node will end the deadlock.
-    pub(crate) deadlock_ends: bool,
-    /// The strongest evidence first.
-    pub(crate) suspects: Vec<Suspect>,
-    /// Whether a node leaves a request unread, or does not notice that a client has given up.
-    pub(crate) ignores_client: bool,
-}
-
-/// A thread or a task that looks stuck.
-pub(crate) struct Suspect {
-    pub(crate) text: String,
-    /// Its source location, and those of the threads and tasks that it waits for.
-    pub(crate) locations: Vec<String>,
-    /// Whether the evidence is enough to blame it for a time-out.
-    pub(crate) is_strong: bool,
-    /// Whether it spins, blocks its runtime, or contends. Any other wait may be intended.
-    pub(crate) is_blocked: bool,
+/// A TCP connection from this process to a node, as far as it was watched.
+#[cfg_attr(not(all(stacks, feature = "harness")), expect(dead_code, reason = "only bundles show them"))]
+#[derive(Clone, Debug)]
+pub(crate) struct Connection {
+    pub(crate) node: NodeId,
+    pub(crate) port: u16,
+    /// When it was first seen, and last.
+    pub(crate) seen: [Instant; 2],
+    /// When its last request was sent, if that had no answer.
+    pub(crate) unanswered_since: Option<Instant>,
 }

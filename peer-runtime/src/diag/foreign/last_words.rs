@@ -11,8 +11,10 @@ use crate::util::truncate;
 const LONGEST: usize = 300;
 
 /// The messages of the standard library for a panic that aborts the process.
-pub(crate) const ABORTING: [&str; 2] =
-    ["panic in a destructor during cleanup", "panic in a function that cannot unwind"];
+pub(crate) const ABORTING: [&str; 2] = [IN_CLEANUP, "panic in a function that cannot unwind"];
+
+/// The one of those that follows a panic during another panic.
+pub(crate) const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
 /// What the standard libraries of Rust, C and C++ print before they abort a process.
 const ABORTS: [&str; 6] = [

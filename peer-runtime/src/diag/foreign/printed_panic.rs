@@ -9,6 +9,17 @@ pub(crate) fn printed_location(line: &str) -> Option<&str> {
     (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some()).then_some(location)
 }
 
+/// The lines of a node's output behind its panic at `location`: the message, and perhaps a backtrace.
+pub(crate) fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
+    const MOST: usize = 200;
+    let behind = output.skip_while(|line| !line.contains(location)).skip(1);
+    behind.take_while(|line| !line.contains("panicked at")).take(MOST).collect::<Vec<_>>().join("\n")
+}
+
+pub(crate) fn has_backtrace(lines: &str) -> bool {
+    lines.contains("stack backtrace:")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,16 +1,19 @@
 //! How one attempt of a test or a hook ended.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::first_cause::FirstCause;
+use super::collect::Failure;
+use super::first_cause::{Class, Counted, FirstCause};
 use super::peers::Peers;
 use super::problem::Problem;
+use super::ranking::{self, Diagnosis};
 use super::replay::Replay;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
 use crate::diag::span::Span;
 use crate::net::NetworkReport;
-use crate::scope::{Attachment, Line, Scope};
+use crate::scope::{self, Attachment, Line, Scope};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
 #[derive(Default)]
@@ -19,6 +22,8 @@ pub(crate) struct AttemptOutcome {
     pub(crate) problem: Option<Problem>,
     /// What went wrong on a node before the attempt failed.
     pub(crate) first_cause: Option<FirstCause>,
+    /// What else was found, and may have nothing to do with the failure.
+    pub(crate) asides: Vec<Counted>,
     /// For a test this includes the hooks before it, but not those after it.
     pub(crate) took: Duration,
     pub(crate) peers: Peers,
@@ -77,12 +82,29 @@ impl AttemptOutcome {
         files.into_iter().for_each(|(name, content)| scope.attach(name, content));
     }
 
-    /// Finds the first cause of the problem, from the peers and the output. Weaker evidence becomes comments.
+    /// Finds the first cause of the problem, from the peers and the output. Comments say what could not be seen.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Some(problem) = &self.problem else { return };
-        let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), problem, failed_at);
-        (self.first_cause, self.failed_at) = (cause, Some(failed_at));
-        self.comments.extend(notes);
+        self.failed_at = Some(failed_at);
+        if !problem.may_have_cause() {
+            return;
+        }
+        let evidence = Failure { scope, peers: &self.peers, output: &self.output, problem, at: failed_at }.evidence();
+        Diagnosis { cause: self.first_cause, asides: self.asides } = ranking::rank(&evidence);
+        let head = self.first_cause.as_ref().and_then(FirstCause::head);
+        // Once a line is known, only the bundle says what else is missing.
+        if evidence.symptom.has_waited && head.is_none_or(|head| head.sites().is_empty()) {
+            let nodes = self.peers.stacks.nodes().into_iter();
+            self.comments.extend(nodes.flat_map(|node| node.notes).collect::<BTreeSet<_>>());
+        }
+        if !self.has_proof() && evidence.symptom.is_lost_connection {
+            self.comments.extend(scope::stale_handles());
+        }
+    }
+
+    /// Whether something was wrong on a node, whatever the test did.
+    pub(crate) fn has_proof(&self) -> bool {
+        self.first_cause.as_ref().is_some_and(|cause| cause.class() == Class::Proof)
     }
 
     /// Adds what the peers of other tests have printed between the beginning of this attempt and its failure.

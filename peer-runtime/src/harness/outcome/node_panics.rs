@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::diag::foreign::printed_panic;
+use crate::diag::location::Location;
 use crate::diag::panic::{self, LIST, Listed};
 use crate::diag::stack_frame::StackFrame;
 use crate::origin::Snapshot;
@@ -15,9 +17,8 @@ use crate::util::truncate;
 /// How long the nodes of a failed test may take to list their panics.
 const PANIC_LIST: Duration = Duration::from_millis(500);
 
-/// How many logged panics are read, how many lines of a backtrace, and how many bytes of a message.
+/// How many logged panics are read, and how many bytes of a message.
 const LOGGED: usize = 256;
-const BACKTRACE: usize = 200;
 const MESSAGE: usize = 300;
 
 /// What the nodes say about their panics.
@@ -86,46 +87,31 @@ impl NodePanics {
         all
     }
 
-    /// Describes a panic by the user's line, even if a library panicked. `end` is appended to the first line.
-    pub(super) fn describe(&self, panic: &PrintedPanic, (output, stacks): (&[Line], &Stacks), end: &str) -> String {
+    /// The user's line behind a panic in a library.
+    pub(super) fn caller(&self, panic: &PrintedPanic, output: &[Line], stacks: &Stacks) -> Caller {
         let PrintedPanic { node, location, .. } = panic;
         if !is_in_library(location) {
-            return format!("{panic}{end}");
+            return Caller::default();
         }
         let lines = output.iter().filter(|line| line.node == *node).map(|line| line.text.as_str());
-        let lines: Vec<&str> = lines
-            .skip_while(|line| !line.contains(location))
-            .skip(1)
-            .take_while(|line| !line.contains("panicked at"))
-            .take(BACKTRACE)
-            .collect();
+        let backtrace = printed_panic::lines_behind(lines, location);
         let asked =
             self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
-        match asked.or_else(|| panic::users_location(&lines.join("\n"), stacks.root(node).unwrap_or_default())) {
-            Some(caller) => {
-                format!("{}{end}\n  raised at {location}", PrintedPanic { location: caller, ..panic.clone() })
-            }
-            None if lines
-                .iter()
-                .any(|line| line.contains("stack backtrace:") || line.starts_with(panic::BACKTRACE_OF)) =>
-            {
-                format!("{panic}{end}")
-            }
-            None => format!("{panic}{end}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
+        let caller = asked.or_else(|| panic::users_location(&backtrace, stacks.root(node).unwrap_or_default()));
+        let has_backtrace = printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
+        Caller {
+            lacks_backtrace: caller.is_none() && !has_backtrace,
+            location: caller.as_deref().and_then(Location::parse),
         }
     }
 }
 
-/// When a panic began to unwind. The standard library first prints the backtrace, which can take seconds.
-pub(super) fn unwound(panic: &PrintedPanic, since: Instant, output: &[Line]) -> Instant {
-    let after = &output[output.partition_point(|line| since + line.at < panic.at)..];
-    let lines = after.iter().filter(|line| line.node == panic.node).take(BACKTRACE).skip(1);
-    let lines =
-        lines.take_while(|line| !line.text.contains("panicked at")).skip_while(|line| line.text != "stack backtrace:");
-    let frames = lines
-        .take_while(|line| !line.text.starts_with("note: "))
-        .filter(|line| line.text.trim_start().starts_with("at "));
-    frames.last().map_or(panic.at, |line| since + line.at)
+/// Who has called the library in which a panic happened.
+#[derive(Default)]
+pub(super) struct Caller {
+    pub(super) location: Option<Location>,
+    /// Whether a backtrace would tell, and the node has printed none.
+    pub(super) lacks_backtrace: bool,
 }
 
 fn is_in_library(location: &str) -> bool {
@@ -148,27 +134,4 @@ fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic>
         })
     });
     panics.take(LOGGED)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[test]
-    fn a_panic_unwinds_after_its_backtrace() {
-        let at = Instant::now();
-        let panic = PrintedPanic { at, node: "kv".into(), location: "src/kv.rs:1:1".into(), message: None };
-        let output =
-            [(0, "no quorum"), (0, "stack backtrace:"), (3, "  at ./src/kv.rs:1:1"), (3, "note: .."), (9, "at ease")];
-        let output = output.map(|(at, text)| Line {
-            at: Duration::from_secs(at),
-            node: "kv".into(),
-            text: text.into(),
-            is_shown: false,
-        });
-        assert_eq!(unwound(&panic, at, &output) - at, Duration::from_secs(3));
-        assert_eq!(unwound(&panic, at, &output[3..]), at);
-    }
 }

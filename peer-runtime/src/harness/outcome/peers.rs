@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::node_panics::NodePanics;
 use super::problem::Problem;
 use crate::diag::fault_band::BandSpan;
+use crate::diag::node_id::NodeId;
 use crate::origin::Snapshot;
 use crate::protocol::registry;
 use crate::scope::Scope;
@@ -53,7 +54,7 @@ impl Peers {
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, problem.is_timeout(), deadline);
         let left = deadline.left();
-        peers.stacks.inspect(problem.at(), matches!(problem, Problem::Interrupted));
+        peers.stacks.inspect(problem.at(), matches!(problem, Problem::Interrupted), &peers.functions());
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
     }
 
@@ -66,7 +67,7 @@ impl Peers {
     /// Like [`of`](Self::of), with the stacks and, if wanted, the places of async functions.
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
-        peers.stacks.inspect(Instant::now(), false);
+        peers.stacks.inspect(Instant::now(), false, &peers.functions());
         peers
     }
 
@@ -79,7 +80,7 @@ impl Peers {
             let peer = peers.all().find(|peer| peer.name() == name);
             peer.map(|peer| peer.copied_stacks(deadline)).unwrap_or_default()
         };
-        let stacks = Stacks::of(peers.all().filter_map(Snapshot::process).collect(), ask);
+        let stacks = Stacks::of(peers.all().filter_map(|peer| Some((peer.id(), peer.process()?.1))).collect(), ask);
         // The threads of a node do not show where its async functions wait. To find that out runs code of the user.
         let waiting = peers.all().filter(|peer| with_awaits && !peer.is_at_barrier());
         let awaits = waiting.flat_map(|peer| {
@@ -94,12 +95,16 @@ impl Peers {
     }
 
     /// All peers, in the order of a report.
-    #[cfg(feature = "harness")]
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Snapshot> {
         self.all().chain(&self.shared)
     }
 
-    fn all(&self) -> impl Iterator<Item = &Snapshot> {
+    /// The node with this name, which may be none of these peers.
+    pub(super) fn id(&self, name: &str) -> NodeId {
+        self.listed().find(|peer| peer.name() == name).map_or_else(|| NodeId::named(name), Snapshot::id)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> {
         self.own.iter().chain(&self.of_groups)
     }
 
@@ -114,8 +119,9 @@ impl Peers {
     /// The remote functions, for a look at the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
-        let in_flight =
-            all.flat_map(|peer| peer.called().map(|function| (peer.name().to_owned(), function.to_owned())));
+        // The call of a rank has its number after the path.
+        let path = |call: &str| call.split(' ').next().unwrap_or(call).to_owned();
+        let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), path(call))));
         Functions { remote: registry::paths(), in_flight: in_flight.collect() }
     }
 

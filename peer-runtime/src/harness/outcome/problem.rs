@@ -7,25 +7,11 @@ use std::time::{Duration, Instant, SystemTime};
 use super::rank_failure::RankFailure;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::Error;
+use crate::diag::foreign::client_errors::mentions_timeout;
 use crate::diag::leak::Leak;
 use crate::harness::declare::BodyError;
 use crate::scope::Panicked;
 use crate::util::timeouts;
-use crate::util::truncate;
-
-/// How clients say that they gave up. A socket's time-out is `EAGAIN`.
-const TIMEOUTS: [&str; 10] = [
-    "timed out",
-    "timedout",
-    "timeout",
-    "time-out",
-    " within ",
-    " in time",
-    "elapsed",
-    "deadline",
-    "wouldblock",
-    "temporarily unavailable",
-];
 
 /// Why an attempt of a test or a hook did not pass.
 #[derive(Clone, Debug)]
@@ -102,6 +88,12 @@ impl Problem {
         Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
     }
 
+    /// Whether something on a node may have led to it.
+    pub(crate) fn may_have_cause(&self) -> bool {
+        use Problem::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
+        matches!(self.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted)
+    }
+
     /// Whether the run stopped waiting before the body ended.
     pub(crate) fn is_abandoned(&self) -> bool {
         matches!(self.innermost(), Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted)
@@ -119,6 +111,15 @@ impl Problem {
             // Its whole text has the names of the test and its module.
             Self::Rank(failure) => mentions_timeout(&failure.reason()),
             _ => false,
+        }
+    }
+
+    /// The error of this crate that it is, if it is one.
+    pub(crate) fn error(&self) -> Option<&Error> {
+        match self.innermost() {
+            Self::Returned(error) => error.error(),
+            Self::Boot(error) => Some(error),
+            _ => None,
         }
     }
 
@@ -208,59 +209,6 @@ impl fmt::Display for Problem {
             Self::Drop(problem) => write!(f, "the `Drop` of its fixture failed: {problem}"),
             Self::Interrupted => f.write_str("the run was interrupted"),
             Self::NotRun(error) => write!(f, "could not run: {error}"),
-        }
-    }
-}
-
-fn mentions_timeout(text: &str) -> bool {
-    let text = truncate::text(text).to_lowercase();
-    // Neither compared values count, except errors, nor names such as `election_timeout`.
-    let is_value = |line: &&str| {
-        ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
-    };
-    text.lines().filter(|line| !is_value(line)).any(|line| {
-        let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
-        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && completes(words, &line[at + words.len()..]))
-    })
-}
-
-/// Whether `words` mean a time-out if `rest` follows them.
-fn completes(words: &str, rest: &str) -> bool {
-    let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    match words {
-        " within " if ["second", "minute", "time limit", "attempts", "tries"].iter().any(|it| rest.contains(it)) => {
-            true
-        }
-        " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
-        " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
-        _ => !rest.starts_with('_'),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_outs_of_clients_are_recognised() {
-        for text in
-            ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
-        {
-            assert!(mentions_timeout(text), "{text}");
-        }
-        for text in [
-            "no leader within 1.5 s",
-            "no leader within 200ms",
-            "no leader within a second",
-            "it did not answer in time.",
-        ] {
-            assert!(mentions_timeout(text), "{text}");
-        }
-        for text in ["rows are not in timestamp order", "not within range", "not within 5 % of the mean"] {
-            assert!(!mentions_timeout(text), "{text}");
-        }
-        for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
-            assert!(!mentions_timeout(text), "{text}");
         }
     }
 }

@@ -138,9 +138,7 @@ impl Ended {
                 outcome = evidence::with_problem(&scope, outcome, crash)
             }
             // Libtest may have hidden the report of a panic, and the crash may have come after it.
-            Some(crash) if outcome.first_cause.is_none() => {
-                report::print_note(scope.name(), &Note::Problem(crash.to_string()))
-            }
+            Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
                 let error = BodyError::other("libtest has printed the reason".to_owned());
                 outcome = evidence::with_problem(&scope, outcome, Problem::Returned(error));

@@ -1,7 +1,9 @@
 //! Renders results as text, for all reports.
 
 pub(super) mod cause;
+pub(super) mod findings;
 pub(super) mod nodes;
 pub(super) mod notes;
 pub(super) mod palette;
 pub(super) mod result;
+mod waits;

@@ -16,5 +16,5 @@ pub(crate) use process::Inspected;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use registers::Registers;
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
-pub(crate) use tcp_info::{Flow, TcpCounters, connection_ports, tcp_counters};
+pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, tcp_counters};
 pub(crate) use thread::{ThreadStatus, read_memory, waiting_at};

@@ -2,81 +2,75 @@
 
 use std::sync::Arc;
 
+use super::place;
+use crate::diag::node_id::NodeId;
 use crate::diag::stack_frame::StackFrame;
+pub(super) use crate::stacks::hang::WaitKind;
+use crate::stacks::hang::{Link, Party, State};
 
-/// A thread that runs the user's code, or a branch of a task.
+/// A thread that runs the user's code, a branch of a task, or a library's future that carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Actor {
     pub(super) is_thread: bool,
-    /// The user's frames, innermost first, after the function that the innermost one called.
+    /// The user's frames, innermost first, after the function that the innermost one called. Empty for a library's future.
     pub(super) frames: Arc<[StackFrame]>,
-    /// A `select!` has several.
+    /// A `select!` has several. Timers are listed only if there is no other wait.
     pub(super) waits: Vec<Wait>,
     pub(super) holds: Vec<Holding>,
     /// Whether a timer around its wait will end it.
     pub(super) has_timeout: bool,
     /// Whether it handles a request of an HTTP or gRPC server.
     pub(super) is_handler: bool,
-    /// Whether it has a connection that it does not read, from the test or from a client that has hung up.
-    pub(super) neglects_client: bool,
     /// Whether it is a thread that polls a task.
     pub(super) is_in_runtime: bool,
+    /// The code that was spawned. It is equal in all processes of one executable, and 0 for the threads of a runtime.
+    pub(super) spawned: u64,
     pub(super) progress: Progress,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Progress {
     /// It was not seen to move.
     #[default]
     None,
     Moves,
-    /// It never waited.
+    /// It has not waited for a long time.
     Spins,
+    /// It has not returned to its runtime for a long time.
+    BlocksRuntime,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wait {
     pub(super) kind: WaitKind,
-    /// The address of the lock, the channel or the task.
-    pub(super) resource: Option<u64>,
+    /// For a `JoinSet`, one of its tasks.
+    pub(super) resource: Option<Resource>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WaitKind {
-    Lock,
-    FullChannel,
-    Permit,
-    Reply,
-    Join,
-    /// Any task of a `JoinSet`. The resource is one of them.
-    JoinAny,
-    /// A `Notify`, a condition variable or a barrier.
-    Event,
-    Message,
-    Io,
-    Timer,
-}
-
-impl WaitKind {
-    /// Whether a server waits like this when it has no work.
-    pub(super) fn is_idle(self) -> bool {
-        matches!(self, Self::Message | Self::Io | Self::Timer)
-    }
-
-    /// Whether such a wait is short in a healthy server.
-    pub(super) fn is_contention(self) -> bool {
-        matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
-    }
+/// Something in a node that one actor has, and another one may wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Resource {
+    /// The address of a lock, a channel or a task.
+    Memory(u64),
+    /// The id of a thread, whose end another one may wait for.
+    Thread(u64),
+    /// The descriptor of a TCP connection or a listener.
+    Socket(u64),
+    /// A request of HTTP/2: the address of its [`Holding::Multiplexer`], and its stream id.
+    Stream(u64, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holding {
-    /// What a [`Wait`] with this address waits for.
-    Resource(u64),
+    Sure(Resource),
+    /// This address is on the stack of the thread. It may be left over from an earlier call.
+    Guess(u64),
+    /// The address of what the streams of an HTTP/2 connection share. The same actor has the socket.
+    Multiplexer(u64),
     /// The receiver of a channel that has messages, and how many it has received.
-    UnreadMessages { received: u64 },
-    /// The descriptor of a connection that no task reads.
-    UnreadSocket(u64),
+    UnreadMessages {
+        received: u64,
+    },
 }
 
 impl Actor {
@@ -92,18 +86,43 @@ impl Actor {
         }
     }
 
+    /// The address of the lock, the channel or the task of that wait.
+    pub(super) fn awaited_address(&self) -> Option<u64> {
+        if let Resource::Memory(address) = self.wait()?.resource? { Some(address) } else { None }
+    }
+
     pub(super) fn waits_for(&self, kind: WaitKind) -> bool {
         self.waits.iter().any(|wait| wait.kind == kind)
     }
 
-    pub(super) fn has_unread_messages(&self) -> bool {
-        self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }))
+    pub(super) fn is_contended(&self) -> bool {
+        self.wait().is_some_and(|wait| wait.kind.is_contention())
     }
 
-    /// Whether it is a suspect unless it moves.
-    pub(super) fn is_notable(&self) -> bool {
-        let is_contended = self.wait().is_some_and(|wait| wait.kind.is_contention());
-        is_contended || self.is_handler || self.neglects_client || self.is_in_runtime || self.has_unread_messages()
+    /// Whether it has not moved, while messages wait in its channel and it waits for something else.
+    pub(super) fn leaves_messages(&self) -> bool {
+        let has_unread = self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }));
+        has_unread && self.progress == Progress::None && !self.waits_for(WaitKind::Message)
+    }
+
+    /// Whether it waits, or blocks, and was not seen to move.
+    pub(super) fn is_still(&self) -> bool {
+        matches!(self.progress, Progress::None | Progress::BlocksRuntime)
+    }
+
+    pub(super) fn state(&self) -> State {
+        match self.progress {
+            Progress::Spins => State::Spins,
+            Progress::BlocksRuntime => State::BlocksRuntime,
+            Progress::Moves => State::Moves,
+            Progress::None => State::Waits(self.wait().map(|wait| wait.kind)),
+        }
+    }
+
+    /// The actor as a report shows it. `None` for the future of a library.
+    pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
+        let trace = place::trace(&self.frames)?;
+        Some(Party { node: node.clone(), is_thread: self.is_thread, trace, state: self.state(), link })
     }
 
     pub(super) fn is_in_block_on(&self) -> bool {
@@ -114,7 +133,8 @@ impl Actor {
         self.frames.iter().find(|frame| frame.is_of_user())
     }
 
-    pub(super) fn resources(&self) -> impl Iterator<Item = u64> {
-        self.holds.iter().filter_map(|held| if let Holding::Resource(address) = held { Some(*address) } else { None })
+    /// What it is known to hold.
+    pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
+        self.holds.iter().filter_map(|held| if let Holding::Sure(resource) = held { Some(*resource) } else { None })
     }
 }

@@ -62,6 +62,13 @@ impl Exchange {
     }
 }
 
+/// The last request of a connection that has no control frames.
+pub(super) fn plain_request(now: &TcpCounters, at: Instant) -> Option<Request> {
+    let status = if now.received.bytes == 0 { Status::Unanswered } else { by_order(now) };
+    let sent_at = at.checked_sub(now.sent.age).unwrap_or(at);
+    (now.sent.bytes > 0).then_some(Request { id: now.sent.bytes, sent_at, status })
+}
+
 /// The last request, after the traffic between `before` and `now`.
 fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounters, at: Instant) -> Option<Request> {
     if now.sent.bytes.checked_sub(PREFACE).is_some_and(is_handshake) && is_handshake(now.received.bytes) {

@@ -1,91 +1,239 @@
-//! Which threads and tasks of a node wait for which others.
+//! Which threads and tasks of all nodes wait for which others. A TCP connection leads to those that have its other end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::actor::{Actor, Progress, WaitKind};
+use super::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
+use super::sockets::{Endpoint, Socket, Sockets};
+use crate::diag::node_id::NodeId;
+use crate::stacks::hang::{Link, WayOut};
+
+/// A node at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct NodeState<'a> {
+    pub(super) id: &'a NodeId,
+    pub(super) actors: &'a [Actor],
+    pub(super) sockets: &'a Sockets,
+}
+
+/// The position of a node, and that of one of its actors.
+pub(super) type Id = (usize, usize);
+
+/// What an actor can wait for, with the position of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Local(usize, Resource),
+    /// An end of a connection, or a listener. With HTTP/2, one of its streams.
+    Endpoint(usize, Endpoint, Option<u64>),
+}
+
+/// Leads from a wait to those that can end it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Edge {
+    pub(super) key: Key,
+    pub(super) link: Link,
+    /// For a connection, the waiter's end.
+    pub(super) from: Option<Endpoint>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Holder {
+    pub(super) id: Id,
+    pub(super) is_guess: bool,
+    /// Whether it waits for the next data on that connection, and for nothing else. It owes no answer.
+    pub(super) is_reader: bool,
+}
 
 pub(super) struct Graph<'a> {
-    actors: &'a [Actor],
-    /// The actors that may hold each awaited resource. A guard that was dropped can still be seen in memory.
-    holders: BTreeMap<u64, Vec<usize>>,
+    pub(super) nodes: &'a [NodeState<'a>],
+    /// Each end of a connection, with the position of its node, and whether that has accepted it.
+    endpoints: BTreeMap<Endpoint, (usize, Socket, bool)>,
+    multiplexers: BTreeMap<(usize, u64), Endpoint>,
+    /// The likely holder comes first. There may be several, since a guard that was dropped can still be seen in memory.
+    holders: BTreeMap<Key, Vec<Holder>>,
+    /// The actors that wait for something that has a holder, with their first edge.
+    waiters: BTreeMap<Id, Edge>,
 }
 
 impl<'a> Graph<'a> {
-    pub(super) fn of(actors: &'a [Actor]) -> Self {
-        let mut holders: BTreeMap<_, _> =
-            actors.iter().filter_map(|it| Some((it.wait()?.resource?, Vec::new()))).collect();
-        for (at, actor) in actors.iter().enumerate() {
-            // A task that has sent a request may keep the bytes of its sender.
-            let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
-            for resource in actor.resources().filter(|resource| Some(*resource) != own) {
-                holders.entry(resource).and_modify(|all| all.push(at));
+    pub(super) fn of(nodes: &'a [NodeState<'a>]) -> Self {
+        let (endpoints, multiplexers, holders, waiters) = Default::default();
+        let mut graph = Self { nodes, endpoints, multiplexers, holders, waiters };
+        for (at, node) in nodes.iter().enumerate() {
+            let open = node.sockets.open.values().filter(|it| !it.is_listener).map(|socket| (socket, true));
+            let all = open.chain(node.sockets.unaccepted.iter().map(|socket| (socket, false)));
+            graph.endpoints.extend(all.map(|(socket, is_accepted)| (socket.endpoint, (at, *socket, is_accepted))));
+        }
+        for (id, actor) in graph.actors() {
+            for held in &actor.holds {
+                if let Holding::Multiplexer(address) = held
+                    && let Some((endpoint, _)) = actor.resources().find_map(|it| graph.endpoint(id.0, it))
+                {
+                    graph.multiplexers.insert((id.0, *address), endpoint);
+                }
             }
         }
-        // The likely holder comes first: one that moves, then one that does not wait for the same resource.
-        for (resource, all) in &mut holders {
-            all.sort_by_key(|at| {
-                let (actor, wait) = (&actors[*at], actors[*at].wait());
-                (
-                    actor.progress == Progress::None,
-                    wait.is_some_and(|it| it.resource == Some(*resource)),
-                    !actor.is_notable(),
-                )
-            });
-        }
-        Self { actors, holders }
+        let edges: Vec<_> = graph.actors().map(|(id, _)| (id, graph.edges(id))).collect();
+        graph.holders = edges.iter().flat_map(|(_, edges)| edges).map(|edge| (edge.key, Vec::new())).collect();
+        graph.waiters = edges.into_iter().filter_map(|(id, edges)| Some((id, *edges.first()?))).collect();
+        graph.actors().for_each(|(id, _)| graph.add_holder(id));
+        let mut holders = std::mem::take(&mut graph.holders);
+        holders.iter_mut().for_each(|(key, all)| all.sort_by_key(|holder| graph.order(*key, holder)));
+        Self { holders, ..graph }
     }
 
-    /// The actor that holds what this one waits for.
-    pub(super) fn holder(&self, of: usize) -> Option<usize> {
-        self.holders.get(&self.actors[of].wait()?.resource?)?.first().copied()
-    }
-
-    /// Actors that each wait for the next one, and for nothing else.
-    pub(super) fn cycle(&self) -> Option<Vec<usize>> {
-        let awaited = |at: usize| match (&self.actors[at].waits[..], self.actors[at].progress) {
-            // Another task of a set may end, and permits may lie anywhere.
-            ([only], Progress::None) if !matches!(only.kind, WaitKind::JoinAny | WaitKind::Permit) => only.resource,
-            _ => None,
+    pub(super) fn actors(&self) -> impl Iterator<Item = (Id, &'a Actor)> + use<'a> {
+        let of_node = |(node, state): (usize, &'a NodeState<'a>)| {
+            state.actors.iter().enumerate().map(move |(at, actor)| ((node, at), actor))
         };
+        self.nodes.iter().enumerate().flat_map(of_node)
+    }
+
+    pub(super) fn actor(&self, (node, at): Id) -> &'a Actor {
+        &self.nodes[node].actors[at]
+    }
+
+    fn add_holder(&mut self, id: Id) {
+        let actor = self.actor(id);
+        // A task that has sent a request may keep the bytes of its sender.
+        let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
+        for held in &actor.holds {
+            let (resource, is_guess) = match *held {
+                Holding::Sure(resource) if Some(resource) != own => (resource, false),
+                Holding::Guess(address) => (Resource::Memory(address), true),
+                _ => continue,
+            };
+            let add = |all: &mut Vec<Holder>, is_reader| {
+                if all.last().is_none_or(|last| last.id != id) {
+                    all.push(Holder { id, is_guess, is_reader });
+                }
+            };
+            if let Some((endpoint, stream)) = self.endpoint(id.0, resource) {
+                let is_reader = self.is_reader(id, endpoint);
+                for stream in [stream, None] {
+                    add(self.holders.entry(Key::Endpoint(id.0, endpoint, stream)).or_default(), is_reader);
+                }
+            } else if let Some(all) = self.holders.get_mut(&Key::Local(id.0, resource)) {
+                add(all, false);
+            }
+        }
+    }
+
+    fn is_reader(&self, id: Id, endpoint: Endpoint) -> bool {
+        let actor = self.actor(id);
+        let mut resources = actor.waits.iter().filter_map(|wait| wait.resource).peekable();
+        // If data waits for it, it is writing.
+        resources.peek().is_some()
+            && resources.all(|it| self.endpoint(id.0, it).is_some_and(|(own, _)| own == endpoint))
+            && self.socket(endpoint).is_none_or(|socket| !socket.has_unread_data)
+    }
+
+    /// Sorts the holders of a key.
+    fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
+        let (actor, edge) = (self.actor(holder.id), self.waiters.get(&holder.id));
+        let stream = actor.resources().find_map(|it| if let Resource::Stream(_, id) = it { Some(id) } else { None });
+        let is_connection = matches!(key, Key::Endpoint(..));
+        (
+            (holder.is_reader, actor.frames.is_empty(), edge.is_some_and(|edge| edge.key == key)),
+            // A lock that changes hands explains the wait. The newest request of a connection is the one that failed.
+            (is_connection || actor.progress == Progress::None, std::cmp::Reverse(stream.filter(|_| is_connection))),
+            (holder.is_guess, !actor.is_contended(), edge.is_none(), actor.waits_for(WaitKind::Message)),
+        )
+    }
+
+    /// The end of a connection that a resource of a node stands for, and its stream.
+    fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
+        match resource {
+            Resource::Socket(descriptor) => Some((self.nodes[node].sockets.open.get(&descriptor)?.endpoint, None)),
+            Resource::Stream(multiplexer, id) => Some((*self.multiplexers.get(&(node, multiplexer))?, Some(id))),
+            Resource::Memory(_) | Resource::Thread(_) => None,
+        }
+    }
+
+    /// This end of a connection, if a node has it.
+    pub(super) fn socket(&self, endpoint: Endpoint) -> Option<Socket> {
+        self.endpoints.get(&endpoint).map(|(_, socket, _)| *socket)
+    }
+
+    /// Leads to the other end of a connection, if a node has that.
+    pub(super) fn across(&self, from: Endpoint, stream: Option<u64>) -> Option<Edge> {
+        let (node, socket, is_accepted) = *self.endpoints.get(&from.other())?;
+        let (key, link) = match is_accepted {
+            true => (Key::Endpoint(node, socket.endpoint, stream), Link::Connection),
+            false => (Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None), Link::Listener),
+        };
+        Some(Edge { key, link, from: Some(from) })
+    }
+
+    /// The waits of an actor that lead somewhere. Contention comes first, and I/O last.
+    pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
+        let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
+        waits.sort();
+        let edge = |(kind, resource)| match kind {
+            WaitKind::Io => self.endpoint(id.0, resource).and_then(|(from, stream)| self.across(from, stream)),
+            _ => Some(Edge { key: Key::Local(id.0, resource), link: Link::Holds(kind), from: None }),
+        };
+        waits.into_iter().filter_map(edge).collect()
+    }
+
+    pub(super) fn holders(&self, key: Key) -> &[Holder] {
+        self.holders.get(&key).map_or(&[], Vec::as_slice)
+    }
+
+    /// The actors whose first edge has this key.
+    pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = Id> {
+        self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
+    }
+
+    /// The cycles of actors that each wait for the next one, with the edge of each. The certain ones come first.
+    pub(super) fn cycles(&self) -> Vec<(Vec<(Id, Edge)>, Option<WayOut>)> {
+        let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
+        for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
+            let stuck = self.stuck(tolerated);
+            for start in stuck.keys() {
+                let next = |(_, edge): &(Id, Edge)| {
+                    let holder = self.holders(edge.key).first()?.id;
+                    Some((holder, *stuck.get(&holder)?))
+                };
+                let walk = std::iter::successors(Some((*start, stuck[start])), next);
+                let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
+                let repeated = path.last().and_then(next);
+                if let Some(at) = path.iter().position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id)) {
+                    cycles.push((path[at..].to_vec(), tolerated));
+                }
+            }
+        }
+        cycles
+    }
+
+    /// The actors whose wait nothing can end, if these ways out do not count.
+    fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
+        let mut stuck = self.waiters.clone();
+        stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
         // A resource may become free if one of its holders can go on. Then those that wait for it can go on, too.
-        let (mut next, mut behind) = (Vec::new(), BTreeMap::<u64, Vec<u64>>::new());
-        for (resource, holders) in &self.holders {
-            next.extend(holders.is_empty().then_some(*resource));
+        let (mut next, mut behind) = (Vec::new(), BTreeMap::<Key, Vec<Key>>::new());
+        for key in stuck.values().map(|edge| edge.key).collect::<BTreeSet<_>>() {
+            let mut holders = self.holders(key).iter().filter(|holder| !holder.is_reader).peekable();
+            next.extend(holders.peek().is_none().then_some(key));
             for holder in holders {
-                awaited(*holder).map_or(&mut next, |other| behind.entry(other).or_default()).push(*resource);
+                stuck.get(&holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
             }
         }
         let mut free = BTreeSet::new();
-        while let Some(resource) = next.pop() {
-            free.insert(resource);
-            next.extend(behind.remove(&resource).unwrap_or_default());
+        while let Some(key) = next.pop() {
+            free.insert(key);
+            next.extend(behind.remove(&key).unwrap_or_default());
         }
-        let stuck = (0..self.actors.len()).find(|at| awaited(*at).is_some_and(|it| !free.contains(&it)))?;
-        let mut seen = BTreeSet::new();
-        let chain = |from| std::iter::successors(self.holder(from), |at| self.holder(*at));
-        let first = chain(stuck).find(|at| !seen.insert(*at))?;
-        Some(std::iter::once(first).chain(chain(first).take_while(|at| *at != first)).collect())
+        stuck.retain(|_, edge| !free.contains(&edge.key));
+        stuck
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::super::actor::{Holding, Wait};
-    use super::*;
-
-    fn actor(waits: &[u64], holds: &[u64]) -> Actor {
-        let waits = waits.iter().map(|lock| Wait { kind: WaitKind::Lock, resource: Some(*lock) }).collect();
-        Actor { waits, holds: holds.iter().copied().map(Holding::Resource).collect(), ..Actor::default() }
+/// What could end the wait of an actor, besides its first edge.
+fn way_out(actor: &Actor) -> Option<WayOut> {
+    let is_one = |wait: &Wait| *wait == actor.waits[0];
+    // Another task of a set may end, and permits may lie anywhere.
+    if !actor.waits.iter().all(is_one) || actor.waits_for(WaitKind::JoinAny) || actor.waits_for(WaitKind::Permit) {
+        return Some(WayOut::Other);
     }
-
-    #[test]
-    fn a_cycle_of_locks_is_a_deadlock() {
-        let cycle = |actors: &[Actor]| Graph::of(actors).cycle();
-        assert_eq!(cycle(&[actor(&[1], &[]), actor(&[1], &[3, 2]), actor(&[2], &[1])]), Some(vec![2, 1]));
-        assert_eq!(cycle(&[actor(&[1], &[1])]), Some(vec![0]));
-        assert_eq!(cycle(&[actor(&[1], &[2]), actor(&[], &[1])]), None);
-        assert_eq!(cycle(&[actor(&[1], &[2]), actor(&[2], &[1]), actor(&[], &[2])]), None, "another may hold it");
-        assert_eq!(cycle(&[actor(&[1], &[2]), actor(&[2, 3], &[1])]), None, "a `select!` has a way out");
-        assert_eq!(cycle(&[actor(&[1], &[2]), Actor { progress: Progress::Moves, ..actor(&[2], &[1]) }]), None);
-    }
+    actor.has_timeout.then_some(WayOut::Timer)
 }

@@ -82,9 +82,12 @@ impl Module {
 
     /// Whether it is a Rust program without line tables. Looks at those of `main` only if `closely`.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
-        let is_rust = self.section(".comment").is_some_and(|(_, text)| String::from_utf8_lossy(text).contains("rustc"));
-        is_rust
+        self.is_rust()
             && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())
+    }
+
+    pub(super) fn is_rust(&self) -> bool {
+        self.section(".comment").is_some_and(|(_, text)| String::from_utf8_lossy(text).contains("rustc"))
     }
 
     pub(super) fn has_hyper(&self) -> bool {

@@ -1,15 +1,11 @@
 //! Where the user's code is in a stack.
 
+use crate::diag::location::Location;
 use crate::diag::stack_frame::StackFrame;
+use crate::stacks::trace::{Trace, UserFrame};
 
 /// How many callers a path has.
 const CALLERS: usize = 5;
-
-/// Finds the innermost frame of the user's code, and the frame of the function outside of it that it has called.
-fn user_frame(frames: &[StackFrame]) -> Option<(&StackFrame, Option<&StackFrame>)> {
-    let at = frames.iter().position(StackFrame::is_of_user)?;
-    Some((&frames[at], at.checked_sub(1).map(|callee| &frames[callee])))
-}
 
 /// The frames of a full stack from the call that recurs: the innermost calls have only begun.
 pub(super) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
@@ -17,28 +13,30 @@ pub(super) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
     &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
 }
 
-/// The source location of a frame, or else its function.
-pub(super) fn location(frame: &StackFrame) -> String {
-    frame.location.clone().unwrap_or_else(|| format!("`{}`", frame.function))
+/// The user's frames among these, and what the innermost one has called. `None` if there is none.
+pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
+    let at = frames.iter().position(StackFrame::is_of_user)?;
+    // An inlined function may have no path. Then `poll` and `{async_fn#0}` say nothing.
+    let name = |frame: &StackFrame| {
+        Some(short_name(&frame.function))
+            .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
+    };
+    let of_user = |frame: &StackFrame| match frame.location.as_deref().and_then(Location::parse) {
+        None => UserFrame { function: frame.function.clone(), location: None },
+        location => UserFrame { function: name(frame).unwrap_or_default(), location },
+    };
+    let users = frames[at..].iter().filter(|frame| frame.is_of_user()).take(1 + CALLERS);
+    Some(Trace { callee: frames[..at].last().and_then(name), frames: users.map(of_user).collect() })
 }
 
 /// Says where the user's code is, and what it has called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub(super) fn place(frames: &[StackFrame]) -> Option<String> {
-    let (frame, callee) = user_frame(frames)?;
-    let place = format!("at {}", location(frame));
-    // An inlined function may have no path. Then `poll` and `{async_fn#0}` say nothing.
-    let callee = callee
-        .map(|callee| short_name(&callee.function))
-        .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'));
-    Some(callee.map_or_else(|| place.clone(), |callee| format!("{place} in `{callee}`")))
+    Some(trace(frames)?.place())
 }
 
 /// Like [`place`], with a further line for each caller in the user's code.
 pub(super) fn path(frames: &[StackFrame]) -> Option<String> {
-    let (innermost, _) = user_frame(frames)?;
-    let callers = frames.iter().skip_while(|frame| !std::ptr::eq(*frame, innermost)).skip(1);
-    let callers = callers.filter(|frame| frame.is_of_user()).map(location);
-    Some(place(frames)? + &callers.take(CALLERS).map(|caller| format!("\n  from {caller}")).collect::<String>())
+    Some(trace(frames)?.path())
 }
 
 /// `Type::method`, or the function without its path.

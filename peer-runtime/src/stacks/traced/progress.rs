@@ -1,6 +1,7 @@
 //! Measures whether a thread waits, works or spins, with the kernel's counters.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use super::actor::Progress;
 use crate::os::Inspected;
@@ -12,6 +13,8 @@ const ROUNDS: u32 = 10;
 const BUSY_ROUNDS: u32 = 40;
 /// How many threads of a node are asked whether it is busy.
 const BUSIEST: usize = 8;
+/// How often a thread that spins may wait for a moment.
+const BRIEF_WAITS: u64 = 16;
 /// How long the samples of one node may wait for it to get a processor.
 const STARVED: Duration = Duration::from_secs(2);
 
@@ -23,6 +26,8 @@ pub(super) struct Pace {
     deadline: Deadline,
     /// Whether a thread has run for a round, and was still runnable.
     was_busy: bool,
+    /// How many rounds have passed.
+    taken: u32,
 }
 
 impl Pace {
@@ -32,15 +37,16 @@ impl Pace {
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
         all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.active)));
         let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
-        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false }
+        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0 }
     }
 
-    pub(super) fn may_spin(&self) -> bool {
-        !self.threads.is_empty()
-    }
-
+    /// How many rounds one watch has.
     pub(super) fn rounds(&self) -> u32 {
-        if self.may_spin() { BUSY_ROUNDS } else { ROUNDS }
+        if self.threads.is_empty() { ROUNDS } else { BUSY_ROUNDS }
+    }
+
+    pub(super) fn taken(&self) -> u32 {
+        self.taken
     }
 
     /// Whether a task spins that was running, and running or scheduled, in so many rounds. `is_alone` says that nothing
@@ -48,8 +54,8 @@ impl Pace {
     pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
         // On a loaded machine, a worker loses its processor just when it has scheduled the task and wakes another worker.
         // Then no sample may find the task running.
-        let is_polled = running > 0 || is_alone && runnable > self.rounds() * 3 / 4;
-        self.was_busy && is_polled && runnable > self.rounds() / 2
+        let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
+        self.was_busy && is_polled && runnable > self.taken / 2
     }
 
     /// Waits until the next sample can differ from the last one.
@@ -64,16 +70,68 @@ impl Pace {
             let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
             if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
                 self.was_busy |= has_run;
+                self.taken += 1;
                 return;
             }
         }
     }
 }
 
+/// Since when each thread has not begun a wait, by the ids of the threads.
+#[derive(Clone, Default)]
+pub(super) struct Unchanged(BTreeMap<u32, Counters>);
+
+impl Unchanged {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Reads the threads of these processes again.
+    pub(super) fn update(&mut self, pids: impl Iterator<Item = u32>) {
+        let now =
+            pids.flat_map(|pid| Inspected(pid).threads().filter_map(move |tid| Some((tid, Counters::of(pid, tid)?))));
+        let oldest = |(tid, now): (u32, Counters)| {
+            let before = self.0.get(&tid).filter(|it| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
+            (tid, before.copied().unwrap_or(now))
+        };
+        self.0 = now.map(oldest).collect();
+    }
+}
+
+/// The threads of a node right after their stacks were sampled.
+#[derive(Default)]
+pub(super) struct Baseline(BTreeMap<u32, History>);
+
+#[derive(Clone, Copy)]
+pub(super) struct History {
+    pub(super) counters: Counters,
+    /// How long before the sample it has not begun a wait, as far as that is known.
+    pub(super) unchanged_for: Duration,
+    /// Whether it spent that time in one wait.
+    pub(super) was_asleep: bool,
+}
+
+impl Baseline {
+    /// `before` was updated just before the sample, which counts as a wait.
+    pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
+        let history = |tid| {
+            let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
+            let unchanged_for = before.map(|before| before.time_until(counters)).unwrap_or_default();
+            Some((tid, History { counters, unchanged_for, was_asleep: before.is_some_and(|it| !it.is_runnable) }))
+        };
+        Self(Inspected(pid).threads().filter_map(history).collect())
+    }
+
+    pub(super) fn of(&self, tid: u32) -> Option<History> {
+        self.0.get(&tid).copied()
+    }
+}
+
 /// The counters of a thread at one moment.
 #[derive(Clone, Copy)]
 pub(super) struct Counters {
-    pub(super) is_runnable: bool,
+    at: Instant,
+    is_runnable: bool,
     /// How often it has begun to wait.
     waits: u64,
     /// How long it has run. Some kernels do not count this.
@@ -91,7 +149,7 @@ impl Counters {
             .filter(|time| *time > 0)
             .map(Duration::from_nanos);
         let waits = value("\nvoluntary_ctxt_switches:")?.parse().ok()?;
-        Some(Self { is_runnable: value("\nState:")? == "R", waits, active })
+        Some(Self { at: Instant::now(), is_runnable: value("\nState:")? == "R", waits, active })
     }
 
     /// Whether it runs, and has run for some time.
@@ -104,12 +162,25 @@ impl Counters {
         later.waits > self.waits || self.active.zip(later.active).is_none_or(|(before, after)| after > before)
     }
 
+    pub(super) fn time_until(self, later: Self) -> Duration {
+        later.at.saturating_duration_since(self.at)
+    }
+
+    /// How long it ran until `later`. Where the kernel does not count that, it may have run all the time.
+    pub(super) fn run_time_until(self, later: Self) -> Duration {
+        self.active.zip(later.active).map_or(self.time_until(later), |(before, after)| after.saturating_sub(before))
+    }
+
     /// What the thread did until `later`.
     pub(super) fn until(self, later: Self) -> Progress {
-        // A thread that was traced may still be on its way back into its wait.
-        match (later.waits.saturating_sub(self.waits) <= u64::from(self.is_runnable), later.is_runnable) {
-            (true, true) if self.may_spin() && self.ran(later) => Progress::Spins,
-            (true, false) => Progress::None,
+        let waits = later.waits.saturating_sub(self.waits);
+        // A spin may wait for the kernel now and then, such as for a page while its memory is read.
+        let is_busy =
+            waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
+        match later.is_runnable {
+            true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
+            // A thread that was traced may still be on its way back into its wait.
+            false if waits <= u64::from(self.is_runnable) => Progress::None,
             _ => Progress::Moves,
         }
     }
@@ -121,7 +192,8 @@ mod tests {
 
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
-        let pace = |was_busy| Pace { pid: 0, threads: vec![0], deadline: Deadline::at(None), was_busy };
+        let pace =
+            |was_busy| Pace { pid: 0, threads: vec![0], deadline: Deadline::at(None), was_busy, taken: BUSY_ROUNDS };
         assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
         assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
         assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));

@@ -1,31 +1,47 @@
 //! Several nodes at one moment. Their stacks are unwound when they are first read.
 
-use std::fmt::Write;
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::evidence::{self, Ranked};
+use super::connections::Tracked;
+use super::findings::{self, Findings};
+use super::graph::NodeState;
 use super::inspect::Inspection;
+use super::looks::Past;
 use super::names::Lines;
+use super::progress::Baseline;
+use super::requests::{self, Clients, Framing};
 use super::sample::Sample;
 use super::thread::Thread;
-use super::{unanswered, unwind};
-use crate::diag::stack_frame::StackFrame;
-use crate::stacks::view::{NodeStacks, Stack};
+use super::{listing, module, unanswered, unwind};
+use crate::diag::node_id::NodeId;
+use crate::stacks::hang::{Hang, Missing, State};
+use crate::stacks::view::{Connection, Functions, NodeStacks};
+use crate::util::timeouts;
 
 pub(super) struct Node {
-    pub(super) name: String,
+    pub(super) id: NodeId,
     /// Its process, if it runs on this machine.
     pub(super) pid: Option<u32>,
     pub(super) sample: Sample,
+    pub(super) baseline: Baseline,
+}
+
+/// What the inspection of all nodes has found.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) hang: Hang,
+    pub(super) nodes: Vec<NodeStacks>,
+    pub(super) connections: Vec<Connection>,
 }
 
 #[derive(Default)]
 pub(super) struct Sampled {
     pub(super) nodes: Vec<Node>,
     threads: OnceLock<Vec<Vec<Thread>>>,
-    ranked: OnceLock<Vec<Ranked>>,
+    pub(super) found: OnceLock<Found>,
 }
 
 impl Sampled {
@@ -33,23 +49,58 @@ impl Sampled {
         Self { nodes, ..Self::default() }
     }
 
-    fn names(&self) -> impl Iterator<Item = &str> {
-        self.nodes.iter().map(|node| node.name.as_str())
-    }
-
     /// Each node with its threads.
-    pub(super) fn threads(&self) -> impl Iterator<Item = (&str, &[Thread])> {
+    pub(super) fn threads(&self) -> impl Iterator<Item = (&Node, &[Thread])> {
         let unwound = || self.nodes.iter().map(|node| unwind::threads(&node.sample, Lines::OfUser)).collect();
-        self.names().zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
+        self.nodes.iter().zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
     }
 
-    /// Inspects the nodes side by side. They must still run.
-    pub(super) fn inspect(&self, failed_at: Instant, budget: Duration) {
-        // These expire soon.
-        let copies: Vec<_> = self.nodes.iter().map(|node| unanswered::copy_of(node.pid?, failed_at)).collect();
-        let all: Vec<Inspection> = thread::scope(|scope| {
-            let started = self.nodes.iter().zip(self.threads()).zip(&copies).map(|((node, (_, threads)), copy)| {
-                let inspect = move || Inspection::of((&node.sample, node.pid), threads, copy.as_ref(), budget);
+    /// Inspects the nodes. They must still run.
+    pub(super) fn inspect(&self, failed_at: Instant, budget: Duration, functions: &Functions) {
+        let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
+        let connections = if pids.is_empty() { Vec::new() } else { unanswered::read_connections().0 };
+        // This expires soon.
+        let past = unanswered::past(&pids, &connections, failed_at);
+        let all = self.side_by_side(past.as_ref(), budget);
+        let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
+        let clients = Clients { connections: &connections, framings: &framings, failed_at };
+        let state = |(node, it)| state(node, it, None);
+        let now: Vec<NodeState<'_>> = self.nodes.iter().zip(&all).map(state).collect();
+        let (mut findings, mut shown, mut age) = (Findings::of(&now, clients, functions), now.clone(), None);
+        if let Some(past) = past.as_ref().filter(|_| all.iter().any(|node| node.earlier.is_some())) {
+            let then: Vec<_> =
+                self.nodes.iter().zip(&all).map(|(node, it)| self::state(node, it, Some(past))).collect();
+            let earlier = Findings::of(&then, clients, functions);
+            if says_more(&earlier.hang, &findings.hang) {
+                (findings, shown, age) = (earlier, then, Some(failed_at.saturating_duration_since(past.at)));
+            }
+        }
+        let Findings { mut hang, marks } = findings;
+        hang.requests.iter_mut().for_each(|request| request.age = age);
+        hang.cycles.iter_mut().for_each(|cycle| cycle.age = age);
+        hang.stopped = self.nodes.iter().filter(|node| node.sample.is_stopped()).map(|node| node.id.clone()).collect();
+        hang.missing = self.missing(&now, &all);
+        let view = |(at, (state, node)): (usize, (&NodeState<'_>, &Inspection))| {
+            let copied = age
+                .filter(|_| node.earlier.is_some())
+                .map(|age| format!("its tasks are shown as they were {} before the failure", timeouts::tenths(age)));
+            NodeStacks {
+                node: state.id.name.to_string(),
+                stacks: listing::stacks(node, state.actors, |actor| marks.get(&(at, actor)).map_or(&[], Vec::as_slice)),
+                notes: node.notes.iter().cloned().collect(),
+                copied,
+            }
+        };
+        let nodes = shown.iter().zip(&all).enumerate().map(view).collect();
+        self.found.get_or_init(|| Found { hang, nodes, connections: of_test(&now, clients) });
+    }
+
+    fn side_by_side(&self, past: Option<&Past>, budget: Duration) -> Vec<Inspection> {
+        thread::scope(|scope| {
+            let started = self.threads().map(|(node, threads)| {
+                let process = node.pid.map(|pid| (pid, &node.baseline));
+                let copies = past.and_then(|past| past.memories.get(&node.pid?));
+                let inspect = move || Inspection::of((&node.sample, process), threads, copies, budget);
                 (thread::Builder::new().name("peer-tasks".to_owned()).spawn_scoped(scope, inspect), inspect)
             });
             let started: Vec<_> = started.collect();
@@ -59,61 +110,54 @@ impl Sampled {
                     it.map_or_else(|_| inspect(), |it| it.join().unwrap_or_else(|_| Inspection::failed()))
                 })
                 .collect()
-        });
-        let locations: Vec<_> = all.iter().map(evidence::locations).collect();
-        let executable = |at: usize| &self.nodes[at].sample.executable.0;
-        let rank = |(at, node)| {
-            let siblings = (0..all.len()).filter(|other| *other != at && executable(*other) == executable(at));
-            Ranked::of(node, &siblings.map(|other| &locations[other]).collect::<Vec<_>>())
-        };
-        self.ranked.get_or_init(|| all.iter().enumerate().map(rank).collect());
+        })
     }
 
-    /// Each node with its evidence, after [`inspect`](Self::inspect).
-    pub(super) fn ranked(&self) -> impl Iterator<Item = (&str, &Ranked)> {
-        self.names().zip(self.ranked.get().into_iter().flatten())
-    }
-
-    pub(super) fn views(&self) -> Vec<NodeStacks> {
-        let view = |(node, ranked): (&str, &Ranked)| {
-            let groups = ranked.groups.iter().map(|it| Stack {
-                kind: it.actor.kind(),
-                count: it.count,
-                evidence: it.evidence.clone(),
-                frames: it.actor.frames.to_vec(),
-            });
-            let others = ["thread", "task"].into_iter().zip(ranked.others).filter(|(_, count)| *count > 0);
-            let others = others.map(|(kind, count)| Stack { kind, count, evidence: Vec::new(), frames: Vec::new() });
-            NodeStacks {
-                node: node.to_owned(),
-                stacks: groups.chain(others).collect(),
-                notes: ranked.notes.iter().cloned().collect(),
+    /// Compares the nodes that run the same executable, and of which nothing is unknown.
+    fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
+        let mut executables = BTreeMap::<_, Vec<_>>::new();
+        for ((node, state), inspection) in self.nodes.iter().zip(states).zip(all) {
+            // A node that runs none of the user's code has another role.
+            if inspection.notes.is_empty() && !inspection.spawned.is_empty() {
+                executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
-        };
-        self.ranked().map(view).collect()
-    }
-
-    pub(super) fn text(&self) -> String {
-        self.views().iter().map(of_node).collect::<Vec<_>>().join("\n")
+        }
+        executables.values().flat_map(|siblings| findings::missing(siblings)).collect()
     }
 }
 
-/// A frame as text.
-pub(super) fn line(StackFrame { function, location, .. }: &StackFrame) -> String {
-    format!("    {function}\n")
-        + &location.as_ref().map(|location| format!("      at {location}\n")).unwrap_or_default()
+/// A node now, or at the last look. What was not copied then is taken to be as it is now.
+fn state<'a>(node: &'a Node, inspection: &'a Inspection, past: Option<&'a Past>) -> NodeState<'a> {
+    let actors = inspection.earlier.as_ref().filter(|_| past.is_some()).unwrap_or(&inspection.actors);
+    let sockets = past.and_then(|past| past.sockets.get(&node.pid?)).unwrap_or(&inspection.sockets);
+    NodeState { id: &node.id, actors, sockets }
 }
 
-fn of_node(NodeStacks { node, stacks, notes }: &NodeStacks) -> String {
-    let mut text = format!("{node}\n");
-    for Stack { kind, count, evidence, frames } in stacks {
-        let which = if *count == 1 { format!("a {kind}") } else { format!("{count} {kind}s") };
-        let why = if evidence.is_empty() { String::new() } else { format!(" ({})", evidence.join("; ")) };
-        let _ = match frames[..] {
-            [] => writeln!(text, "  {kind}s that run none of your code: {count}"),
-            _ => write!(text, "  {which}{why}:\n{}", frames.iter().map(line).collect::<String>()),
-        };
+fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
+    match module::executable(&node.sample).filter(|_| !inspection.sockets.open.is_empty()) {
+        Some((module, _)) if module.has_hyper() => Framing::Http2,
+        Some((module, _)) if module.is_rust() && inspection.notes.is_empty() => Framing::Plain,
+        _ => Framing::Unknown,
     }
-    text.extend(notes.iter().map(|note| format!("  note: {note}\n")));
-    text
+}
+
+/// Whether the copies show more of the unanswered requests than the present, which has no proof that they would hide.
+fn says_more(earlier: &Hang, now: &Hang) -> bool {
+    let shown = |hang: &Hang| -> usize {
+        let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());
+        let is_held_up = hang.cycles.iter().any(|cycle| cycle.holds_up_request);
+        first.map(|party| if party.state == State::Moves { 1 } else { 2 }).sum::<usize>() + usize::from(is_held_up)
+    };
+    let hides = now.cycles.len() > earlier.cycles.len() || now.stalls.len() > earlier.stalls.len();
+    !hides && shown(earlier) > shown(now)
+}
+
+/// The connections of this process that lead to these nodes.
+fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Connection> {
+    let connection = |tracked @ Tracked { endpoint, seen, .. }| {
+        let node = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
+        let unanswered_since = clients.last_request(&tracked, node).and_then(|last| last.unanswered_since());
+        Some(Connection { node: nodes[node].id.clone(), port: endpoint.remote.port(), seen, unanswered_since })
+    };
+    clients.connections.iter().copied().filter_map(connection).collect()
 }

@@ -8,6 +8,7 @@ mod entries;
 mod library;
 mod plan;
 mod types;
+mod variables;
 mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +16,14 @@ use std::ops::{ControlFlow, Range};
 
 use addr2line::gimli::{self, Operation};
 use entries::Entries;
+pub(super) use library::{BOUNDED_CHANNELS, PARKING_LOCKS};
 use library::{TaskLayout, Unreadable};
 use plan::{Plan, Plans, Role};
 use types::Types;
+use variables::Variable;
 use walk::{Interned, Walk};
 
-use super::actor::{Actor, Holding};
+use super::actor::{Actor, Holding, Resource};
 use super::memory::Memory;
 use super::symbols::Symbols;
 use super::thread::{Call, Thread};
@@ -31,13 +34,12 @@ use crate::util::timeouts::Deadline;
 /// The most tasks that are read of one node.
 const TASKS: usize = 50_000;
 
-/// The numbers that DWARF has for the stack pointer and the frame pointer.
-const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
-
 /// What is known about the tasks of one executable.
 pub(super) struct TaskTypes {
     plans: Plans,
     interned: Interned,
+    /// By the address in the file at which a thread waits.
+    variables: BTreeMap<u64, Vec<Variable>>,
     /// By the address of their `poll`; `None` until such a task is found.
     layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
 }
@@ -45,7 +47,12 @@ pub(super) struct TaskTypes {
 impl TaskTypes {
     pub(super) fn of(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
         let layouts = symbols.find(Some("tokio"), library::POLL).map(|poll| (poll, None)).collect();
-        Self { plans: Plans::new(Types::of(Entries::of(units)), root), interned: Interned::new(), layouts }
+        Self {
+            plans: Plans::new(Types::of(Entries::of(units)), root),
+            interned: Interned::new(),
+            variables: BTreeMap::new(),
+            layouts,
+        }
     }
 
     fn layout(&mut self, poll: u64) -> Option<Result<TaskLayout, Unreadable>> {
@@ -66,6 +73,13 @@ pub(super) struct Task {
     /// The offset of its state.
     state: Option<u64>,
     future: (u64, &'static Plan),
+}
+
+impl Task {
+    /// Tasks of one type share their plan.
+    pub(super) fn spawned(self) -> u64 {
+        std::ptr::from_ref(self.future.1).addr() as u64
+    }
 }
 
 /// A task at one moment.
@@ -132,12 +146,28 @@ impl Tasks<'_> {
         self.memory.reader().word(self.local(call, of_type)?.0)
     }
 
+    /// What the variables of the user's functions in a thread hold.
+    pub(super) fn held_by(&self, thread: &Thread) -> Vec<Holding> {
+        let (TaskTypes { plans, interned, variables, .. }, base) = (&mut *self.types.lock(), self.image.start);
+        let mut all = Vec::new();
+        for call in thread.calls.iter().filter(|call| call.users_line.is_some() && self.image.contains(&call.address)) {
+            let found = || Variable::all(&mut plans.types.entries, call, base).unwrap_or_default();
+            for variable in variables.entry(call.address - base).or_insert_with(found) {
+                let mut memory = self.memory.reader();
+                if let Some(address) = variable.address(call, |at| memory.word(at)) {
+                    let plan = plans.of(variable.of, Role::Owned);
+                    all.extend(Walk::new(plans, interned, memory, base).holdings(plan, address));
+                }
+            }
+        }
+        all
+    }
+
     /// The address and the type of a local variable. Optimized code has few at a fixed address.
     fn local(&self, call: &Call, of_type: &str) -> Option<(u64, entries::Id)> {
         let entries = &mut self.types.lock().plans.types.entries;
         let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
-        let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
-        let frame = call.registers[REGISTERS.iter().position(|number| *number == register.0)?];
+        let frame = call.registers[variables::frame_register(&function)?];
         function.below(8, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]).into_iter().find_map(|local| {
             let Operation::FrameOffset { offset } = local.operation(gimli::DW_AT_location)? else { return None };
             let of = local.reference(gimli::DW_AT_type)?;
@@ -152,8 +182,11 @@ impl Tasks<'_> {
         let TaskTypes { plans, interned, .. } = &mut *self.types.lock();
         let (offset, plan) = task.future;
         let mut branches = Walk::new(plans, interned, memory, self.image.start).branches(plan, task.address + offset);
-        // A `JoinHandle` waits for this address.
-        branches.iter_mut().for_each(|branch| branch.holds.push(Holding::Resource(task.address)));
+        for branch in branches.iter_mut().filter(|branch| !branch.frames.is_empty()) {
+            // A `JoinHandle` waits for this address.
+            branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
+            branch.spawned = task.spawned();
+        }
         TaskSample { is_running: state & library::RUNNING != 0, is_scheduled: state & library::NOTIFIED != 0, branches }
     }
 }

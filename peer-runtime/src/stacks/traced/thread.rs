@@ -1,6 +1,6 @@
 //! A thread as a sample of its process shows it.
 
-use super::actor::{Actor, Wait, WaitKind};
+use super::actor::{Actor, Resource, Wait, WaitKind};
 use crate::diag::stack_frame::StackFrame;
 
 /// A thread of a node.
@@ -15,6 +15,8 @@ pub(super) struct Thread {
     pub(super) futex: Option<u64>,
     /// The words on its stack.
     pub(super) words: Vec<u64>,
+    /// The address of the first of those words.
+    pub(super) stack_pointer: u64,
 }
 
 /// A function on a stack that is not inlined.
@@ -23,6 +25,12 @@ pub(super) struct Call {
     pub(super) function: String,
     /// The address of the function.
     pub(super) start: u64,
+    /// The address of the instruction that it executes.
+    pub(super) address: u64,
+    /// The address of the function in its file.
+    pub(super) start_in_file: u64,
+    /// The line that it executes, if it is a function of the user.
+    pub(super) users_line: Option<u32>,
     /// The stack pointer and the frame pointer.
     pub(super) registers: [u64; 2],
 }
@@ -47,14 +55,29 @@ impl Thread {
         let callers = outer.iter().take_while(|frame| !frame.function.starts_with("tokio::runtime::task::"));
         let frames = inner.last().into_iter().chain(callers.filter(|frame| frame.is_of_user())).cloned().collect();
         let wait = inner.last().and_then(|callee| self.wait_in(&callee.function));
-        let wait = wait.map(|kind| Wait { kind, resource: self.futex.filter(|_| kind == WaitKind::Lock) });
+        let wait = wait.map(|kind| Wait { kind, resource: self.lock().filter(|_| kind == WaitKind::Lock) });
         let is_in_runtime = outer.iter().find_map(|frame| {
             let has = |parts: &[&str]| parts.iter().any(|part| frame.function.contains(part));
             let may_block = has(&["tokio::runtime::blocking::", "block_in_place", "exit_runtime"]);
             (may_block || has(&["tokio::runtime::scheduler::", "tokio::task::local::"])).then_some(!may_block)
         });
+        let outermost = self.calls.iter().rfind(|call| call.users_line.is_some());
+        let spawned = outermost.filter(|_| is_in_runtime.is_none()).map_or(0, |call| call.start_in_file);
         let (waits, is_in_runtime) = (wait.into_iter().collect(), is_in_runtime.unwrap_or(false));
-        Some(Actor { is_thread: true, frames, waits, is_in_runtime, ..Actor::default() })
+        Some(Actor { is_thread: true, frames, waits, is_in_runtime, spawned, ..Actor::default() })
+    }
+
+    /// The lock of the standard library that has its futex. The writers of an `RwLock` sleep on its second word.
+    fn lock(&self) -> Option<Resource> {
+        let offset = if self.is_in("write_contended") { 4 } else { 0 };
+        Some(Resource::Memory(self.futex?.checked_sub(offset)?))
+    }
+
+    /// The words in the frames of the library function that the user's code has called.
+    pub(super) fn words_of_callee(&self) -> &[u64] {
+        let caller = self.calls.iter().find(|call| call.users_line.is_some());
+        let bytes = caller.map_or(0, |call| call.registers[0].saturating_sub(self.stack_pointer));
+        &self.words[..self.words.len().min((bytes / 8) as usize)]
     }
 
     /// What it waits for in the function that the user's code has called.

@@ -1,24 +1,23 @@
 //! Watches the connections of this process for requests that hang.
 //!
-//! hyper drops the handler of a request when its client gives up, which is before the test fails. So the memory of such a
-//! server is copied while a request from the test is unanswered. Only a failed test reads the copies.
+//! hyper drops the handler of a request when its client gives up, which is before the test fails. So the nodes are looked at
+//! while a request from the test is unanswered. Only a failed test reads what was seen.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use super::copies::{Copies, Earlier, Requests, Test};
-use super::exchange::Exchange;
-use crate::os::{self, Inspected};
+use super::connections::{Connections, Tracked};
+use super::looks::{Looks, Past, UNANSWERED};
+use super::progress::Unchanged;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 use crate::util::{io_thread, setting, threads};
 
-/// How long a request of a test is unanswered before the memory of its server is copied.
-const UNANSWERED: Duration = Duration::from_millis(300);
-
-/// The time between two looks at the connections, and so between the two copies of a server.
+/// The time between two readings of the connections, and the least time between two looks at the nodes.
 const INTERVAL: Duration = Duration::from_millis(150);
+
+/// Lives as long as a test is watched.
+type Test = Weak<Mutex<Looks>>;
 
 struct Watched {
     /// The tests that have nodes on this machine, each with the process ids of those.
@@ -28,19 +27,19 @@ struct Watched {
 }
 
 static WATCHED: Mutex<Watched> = Mutex::new(Watched { tests: Vec::new(), has_thread: false });
-static COPIES: Mutex<Copies> = Mutex::new(Copies::new());
+static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 
 /// Watches the connections to the nodes of one test, until it is dropped.
 pub(crate) struct Watch {
     task: Option<tokio::task::JoinHandle<()>>,
-    _test: Arc<()>,
+    _looks: Arc<Mutex<Looks>>,
 }
 
 impl Watch {
     /// `pids` returns the nodes that run on this machine.
     pub(crate) fn start(pids: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
-        let alive = Arc::new(());
-        let test = Arc::downgrade(&alive);
+        let looks = Arc::new(Mutex::new(Looks::default()));
+        let test = Arc::downgrade(&looks);
         let watch = async move {
             Deadline::after(UNANSWERED).passed().await;
             loop {
@@ -49,7 +48,7 @@ impl Watch {
             }
         };
         let is_off = setting::text("PEER_TRACE").is_some_and(|value| setting::is_off(&value));
-        Self { task: (!is_off).then(|| io_thread::spawn(watch)), _test: alive }
+        Self { task: (!is_off).then(|| io_thread::spawn(watch)), _looks: looks }
     }
 }
 
@@ -74,45 +73,48 @@ fn announce(test: &Test, pids: Vec<u32>) {
 /// Runs until no test is watched.
 #[expect(clippy::disallowed_methods, reason = "no event says that a connection is silent")]
 fn watch_all() {
-    let mut connections = BTreeMap::new();
-    while let Some(nodes) = watched_nodes() {
-        let requests = requests(&mut connections);
-        COPIES.lock().update(requests, &nodes);
+    while let Some(tests) = watched_tests() {
+        let (connections, now) = read_connections();
+        for (looks, pids) in tests.iter().filter_map(|(test, pids)| Some((test.upgrade()?, pids))) {
+            looks.lock().update(pids, (&connections, now), read_connections);
+        }
         std::thread::sleep(INTERVAL);
     }
 }
 
-/// The process ids of the nodes, each with its tests. Without a test, it frees the copies, and the thread must end.
-fn watched_nodes() -> Option<BTreeMap<u32, Vec<Test>>> {
-    let (mut copies, mut watched) = (COPIES.lock(), WATCHED.lock());
+/// Without a test, the thread must end.
+fn watched_tests() -> Option<Vec<(Test, Vec<u32>)>> {
+    let mut watched = WATCHED.lock();
     watched.tests.retain(|(test, _)| test.strong_count() > 0);
-    if watched.tests.is_empty() {
-        watched.has_thread = false;
-        // Freeing them takes time, in which the I/O thread must not wait.
-        drop(watched);
-        *copies = Copies::new();
-        return None;
-    }
-    let mut nodes = BTreeMap::<_, Vec<_>>::new();
-    for (test, pids) in &watched.tests {
-        pids.iter().for_each(|pid| nodes.entry(*pid).or_default().push(test.clone()));
-    }
-    Some(nodes)
+    watched.has_thread = !watched.tests.is_empty();
+    watched.has_thread.then(|| watched.tests.clone())
 }
 
-/// Reads the counters of all connections, which `connections` has by their inodes.
-fn requests(connections: &mut BTreeMap<u64, Exchange>) -> Requests {
-    let (sockets, now) = (Inspected::own().sockets(), Instant::now());
-    connections.retain(|inode, _| sockets.contains_key(inode));
-    let request = |(inode, descriptor): (u64, u64)| {
-        let counters = os::tcp_counters(descriptor.try_into().ok()?)?;
-        let request = connections.entry(inode).or_default().update(counters, now)?;
-        (now - request.sent_at >= UNANSWERED).then_some(((inode, request.id), request.status))
-    };
-    sockets.into_iter().filter_map(request).collect()
+/// The connections of this process now, with those that it has closed lately, and the time of this reading.
+pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
+    let mut connections = CONNECTIONS.lock();
+    let now = connections.update();
+    (connections.all(), now)
 }
 
-/// The memory of a node while a request to it was unanswered, if that lasted until a moment before `failed_at`.
-pub(super) fn copy_of(pid: u32, failed_at: Instant) -> Option<Earlier> {
-    COPIES.lock().of(pid, failed_at)
+/// The looks of the test that has most of these nodes.
+fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
+    let watched = WATCHED.lock();
+    let shared = |known: &[u32]| known.iter().filter(|pid| pids.contains(pid)).count();
+    let tests = watched.tests.iter().filter(|(test, known)| test.strong_count() > 0 && shared(known) > 0);
+    tests.max_by_key(|(_, known)| (shared(known), std::cmp::Reverse(known.len())))?.0.upgrade()
+}
+
+/// Since when the threads of these nodes have not begun a wait. Empty if no request has hung.
+pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
+    let mut unchanged = looks_at(pids).map(|looks| looks.lock().unchanged.clone()).unwrap_or_default();
+    if !unchanged.is_empty() {
+        unchanged.update(pids.iter().copied());
+    }
+    unchanged
+}
+
+/// These nodes while a request was unanswered, if that lasted until a moment before `failed_at`.
+pub(super) fn past(pids: &[u32], connections: &[Tracked], failed_at: Instant) -> Option<Past> {
+    looks_at(pids)?.lock().past(connections, failed_at)
 }

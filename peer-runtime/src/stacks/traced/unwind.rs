@@ -11,6 +11,7 @@ use super::module::{self, code};
 use super::names::Lines;
 use super::sample::{Sample, ThreadSample};
 use super::thread::{Call, Thread};
+use crate::diag::location::Location;
 
 /// The most frames of a stack that are named: a stack overflow has many more.
 const FRAMES: usize = 200;
@@ -81,18 +82,30 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
             let (base, module) = module(address)?;
             let symbol =
                 symbols.entry(address).or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
-            symbol.clone().map(|(start, function)| Call { function, start: start.wrapping_add(base), registers })
+            let (start_in_file, function) = symbol.clone()?;
+            let start = start_in_file.wrapping_add(base);
+            Some(Call { function, start, address, start_in_file, users_line: None, registers })
         });
-        let calls: Vec<Call> = calls.collect();
+        let mut calls: Vec<Call> = calls.collect();
         if lines == Lines::OfUser && is_parked(&calls) {
             return Thread { tid: thread.tid, calls, ..Thread::default() };
         }
-        let frames = addresses.iter().filter_map(|(address, _)| {
-            module(*address).map(|(base, module)| module.frames(address.wrapping_sub(base), lines))
-        });
+        let mut frames = Vec::new();
+        for (address, registers) in &addresses {
+            let Some((base, module)) = module(*address) else { continue };
+            let inlined = module.frames(address.wrapping_sub(base), lines);
+            if let Some(frame) = inlined.last().filter(|frame| frame.is_of_user())
+                && let Some(call) =
+                    calls.iter_mut().find(|call| (call.address, call.registers) == (*address, *registers))
+            {
+                call.users_line = frame.location.as_deref().and_then(Location::parse).map(|location| location.line);
+            }
+            frames.extend(inlined);
+        }
         Thread {
             tid: thread.tid,
-            frames: frames.flatten().collect(),
+            frames,
+            stack_pointer: thread.start,
             calls,
             futex: thread.registers.futex,
             words: words(&thread.stack).collect(),

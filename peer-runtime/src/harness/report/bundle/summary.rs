@@ -4,11 +4,14 @@ use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
 use super::timeline::VERSION;
+use crate::diag::location::Location;
+use crate::diag::node_id::NodeId;
 use crate::diag::span::Span;
 use crate::harness::bundle::{self, Core, FileEntry, sources};
-use crate::harness::outcome::{AttemptOutcome, FirstCause, Problem};
+use crate::harness::outcome::{AttemptOutcome, Class, Finding, FirstCause, Problem};
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
+use crate::harness::report::render::findings;
 use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::{Earlier, Rendered};
 use crate::origin::Footprint;
@@ -41,7 +44,10 @@ impl Summary<'_> {
                 .with_some("crash", node.crash.as_deref().map(plain))
                 .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
                 .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
-                .with("notes", own.map_or(&[][..], |own| &own.notes))
+                .with(
+                    "notes",
+                    own.iter().flat_map(|own| own.notes.iter().chain(&own.copied)).cloned().collect::<Vec<_>>(),
+                )
         });
         let location = last.problem.as_ref().and_then(Problem::location);
         Object::default()
@@ -76,11 +82,23 @@ impl Summary<'_> {
     }
 
     fn first_cause<'a>(&self, cause: &'a FirstCause) -> Object<'a> {
+        let class = match cause.class() {
+            Class::Proof => "proof",
+            Class::Path => "path",
+            Class::Unknown => "unknown",
+        };
+        let sites = cause.head().map(Finding::sites).unwrap_or_default();
+        let site = |(node, location): &(&'a NodeId, &Location)| {
+            Object::default().with("node", &*node.name).with("location", location.to_string())
+        };
         Object::default()
-            .with("text", plain(&cause.what))
-            .with_some("node", cause.node())
-            .with_some("location", cause.locations().first().copied())
-            .with_some("at", cause.before.map(|before| self.failed_at.saturating_sub(before).as_secs_f64()))
+            .with("text", plain(&findings::block(cause)))
+            .with("class", class)
+            .with_some("summary", findings::summary(cause).as_deref().map(plain))
+            .with_some("node", cause.node().map(|node| &*node.name))
+            .with_some("location", sites.first().map(|(_, location)| location.to_string()))
+            .with_all("sites", sites.iter().map(site))
+            .with_some("at", cause.before().map(|before| self.failed_at.saturating_sub(before).as_secs_f64()))
     }
 
     /// The source code at the locations of the cause, then at those of the stacks.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::findings;
 use super::nodes::seconds;
 use crate::harness::declare::{Hook, ShouldPanic, Test};
 use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
@@ -76,21 +77,18 @@ impl Cause {
     }
 
     /// Adds what went wrong on a node before.
-    pub(crate) fn after(mut self, first: Option<FirstCause>) -> Self {
-        if first.as_ref().is_some_and(|first| first.before.is_none() && !first.what.starts_with(FirstCause::UNKNOWN)) {
-            // A longer limit does not help a node that hangs.
-            let lines = self.what.lines().filter(|line| !line.contains("set a longer limit with `.timeout(..)`"));
-            self.what = lines.collect::<Vec<_>>().join("\n");
-        }
+    pub(crate) fn after(self, first: Option<FirstCause>) -> Self {
         Self { first, ..self }
     }
 
     /// Says what went wrong on a node before, and how long before.
-    fn before(&self, between: &str) -> String {
-        let Some(FirstCause { what, before }) = &self.first else { return String::new() };
-        match before {
-            None => format!("{what}{between}"),
-            Some(before) => format!("{what}{between}{} later, ", seconds(*before)),
+    fn before(&self, in_one_line: bool) -> String {
+        let Some(first) = &self.first else { return String::new() };
+        let before = first.before().filter(|_| in_one_line || findings::is_one_event(first));
+        let later = before.map(|before| format!("{} later, ", seconds(before))).unwrap_or_default();
+        match in_one_line {
+            true => findings::summary(first).map(|line| format!("{line}; {later}")).unwrap_or_default(),
+            false => format!("{}\n{later}", findings::block(first)),
         }
     }
 
@@ -98,9 +96,7 @@ impl Cause {
     pub(crate) fn headline(&self) -> String {
         let what = self.short.as_ref().unwrap_or(&self.what);
         let mut lines = what.lines().map(str::trim).take_while(|line| !line.is_empty());
-        let mut headline =
-            self.before("; ").lines().map(str::trim_start).collect::<Vec<_>>().join("; ").replace(":; ", ": ")
-                + &self.subject.replace('\n', "; ");
+        let mut headline = self.before(true) + &self.subject.replace('\n', "; ");
         let Some(first) = lines.next() else { return headline };
         headline = format!("{headline}: {first}");
         let rest: Vec<&str> = lines.collect();
@@ -119,7 +115,7 @@ impl Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.before("\n"), self.subject)?;
+        write!(f, "{}{}", self.before(false), self.subject)?;
         if !self.what.is_empty() {
             write!(f, ":\n{}", indent(&self.what))?;
         }

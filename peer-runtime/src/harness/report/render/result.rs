@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::cause::Cause;
+use super::findings;
 use super::nodes::{Described, Details};
 use super::notes::blocked;
 use super::palette::Palette;
@@ -147,7 +148,15 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
         }
         _ => None,
     };
-    let comments = last.comments.iter().cloned().chain(later).chain(lost_skip).chain(skipped).collect();
+    let comments = last
+        .comments
+        .iter()
+        .cloned()
+        .chain(last.asides.iter().map(findings::aside))
+        .chain(later)
+        .chain(lost_skip)
+        .chain(skipped)
+        .collect();
     let nodes = Described::of(&last.peers);
     Details {
         directory: last.directory.as_deref(),

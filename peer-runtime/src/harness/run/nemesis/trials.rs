@@ -9,7 +9,7 @@ use crate::diag::span::SpanKind;
 use crate::harness::declare::Test;
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::replay::Replay;
-use crate::harness::outcome::{AttemptOutcome, Problem, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Class, Problem, Verdict};
 use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
@@ -75,7 +75,8 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
         if let Some((history::Verdict::Invalid(why), rows)) = history.checked() {
             // The explanation may quote the time-out of a client. That is no reason to blame a node that waits now.
             if outcome.problem.as_ref().is_some_and(|problem| problem.to_string().contains(&why)) {
-                outcome.first_cause.take_if(|cause| cause.before.is_none());
+                outcome.first_cause.take_if(|cause| cause.class() != Class::Proof);
+                outcome.first_cause.iter_mut().for_each(|cause| cause.paths.clear());
             }
             outcome.counterexample = rows;
         }

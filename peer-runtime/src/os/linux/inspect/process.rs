@@ -4,6 +4,26 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 
+/// The system calls that read from or write to the descriptor in their first argument.
+const TRANSFERS: [libc::c_long; 8] = [
+    libc::SYS_read,
+    libc::SYS_readv,
+    libc::SYS_recvfrom,
+    libc::SYS_recvmsg,
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_sendto,
+    libc::SYS_sendmsg,
+];
+
+/// A system call in which a thread waits.
+#[derive(Clone, Copy)]
+pub(crate) struct BlockedCall {
+    /// What it reads from or writes to.
+    pub(crate) descriptor: Option<u64>,
+    pub(crate) stack_pointer: u64,
+}
+
 /// A process by its id, or by the id of one of its threads.
 #[derive(Clone, Copy)]
 pub(crate) struct Inspected(pub(crate) u32);
@@ -65,6 +85,17 @@ impl Inspected {
         self.read(&format!("task/{tid}/schedstat"))
     }
 
+    /// The system call in which a thread waits. `None` if it runs, or if the kernel does not tell.
+    pub(crate) fn blocked_call(self, tid: u32) -> Option<BlockedCall> {
+        // The number, six arguments, the stack pointer and the program counter.
+        let text = self.read(&format!("task/{tid}/syscall")).ok()?;
+        let mut fields = text.split_whitespace();
+        let number = fields.next()?.parse().ok()?;
+        let mut words = fields.filter_map(|field| u64::from_str_radix(field.strip_prefix("0x")?, 16).ok());
+        let (first, stack_pointer) = (words.next()?, words.nth(5)?);
+        Some(BlockedCall { descriptor: TRANSFERS.contains(&number).then_some(first), stack_pointer })
+    }
+
     pub(crate) fn threads(self) -> impl Iterator<Item = u32> {
         let tasks = fs::read_dir(self.path("task")).into_iter().flatten();
         tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok())
@@ -77,10 +108,15 @@ impl Inspected {
 
     /// The descriptors of the sockets of a process, by their inodes.
     pub(crate) fn sockets(self) -> BTreeMap<u64, u64> {
+        self.socket_descriptors().into_iter().map(|(descriptor, inode)| (inode, descriptor)).collect()
+    }
+
+    /// Each descriptor of a socket, with its inode. Duplicates share one.
+    pub(crate) fn socket_descriptors(self) -> Vec<(u64, u64)> {
         let socket = |entry: fs::DirEntry| {
             let target = fs::read_link(entry.path()).ok()?;
             let inode = target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
-            Some((inode, entry.file_name().to_str()?.parse().ok()?))
+            Some((entry.file_name().to_str()?.parse().ok()?, inode))
         };
         fs::read_dir(self.path("fd")).into_iter().flatten().flatten().filter_map(socket).collect()
     }

@@ -1,5 +1,6 @@
 //! What the kernel knows about a TCP connection.
 
+use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
@@ -71,10 +72,10 @@ fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u
     (status == 0).then_some(value)
 }
 
-/// The local and the remote port of a connected socket, in whichever network namespace.
-pub(crate) fn connection_ports(descriptor: RawFd) -> Option<(u16, u16)> {
+/// The local and the remote address of a connected socket, in whichever network namespace.
+pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, SocketAddr)> {
     // SAFETY: the calls change nothing, so the descriptor may be closed or reused.
     let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
     let socket = socket2::SockRef::from(&descriptor);
-    Some((socket.local_addr().ok()?.as_socket()?.port(), socket.peer_addr().ok()?.as_socket()?.port()))
+    Some((socket.local_addr().ok()?.as_socket()?, socket.peer_addr().ok()?.as_socket()?))
 }

@@ -45,6 +45,28 @@ impl Entry {
         operations.next().ok()?.filter(|_| matches!(operations.next(), Ok(None)))
     }
 
+    /// The operations of its location, if that is the same in all of its scope.
+    pub(super) fn location(&self) -> Option<Vec<Operation<Data>>> {
+        let mut operations = self.entry.attr(gimli::DW_AT_location)?.exprloc_value()?.operations(self.unit.encoding());
+        std::iter::from_fn(|| operations.next().transpose()).collect::<Result<_, _>>().ok()
+    }
+
+    /// The variables and parameters of a function that are in scope at an address of the file.
+    pub(super) fn in_scope(&self, address: u64) -> Vec<Self> {
+        let tags = [gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter, gimli::DW_TAG_lexical_block];
+        let variables = |entry: Self| match entry.tag() {
+            gimli::DW_TAG_lexical_block if entry.contains(address) => entry.in_scope(address),
+            gimli::DW_TAG_lexical_block => Vec::new(),
+            _ => vec![entry],
+        };
+        self.below(1, &tags).into_iter().flat_map(variables).collect()
+    }
+
+    fn contains(&self, address: u64) -> bool {
+        let Ok(mut ranges) = self.unit.die_ranges(&self.entry) else { return false };
+        std::iter::from_fn(|| ranges.next().ok()?).any(|range| (range.begin..range.end).contains(&address))
+    }
+
     /// The file and the line of its declaration.
     pub(super) fn declared(&self) -> Option<(String, u64)> {
         let header = self.unit.line_program.as_ref()?.header();

@@ -22,6 +22,20 @@ const ONESHOT: &str = "alloc::sync::ArcInner";
 const HEADER: &str = "tokio::runtime::task::core::Header";
 const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
 const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
+const SOCKETS: [&str; 4] =
+    [SOCKET, "tokio::net::tcp::listener::TcpListener", "std::net::tcp::TcpStream", "std::net::tcp::TcpListener"];
+/// What the streams of an HTTP/2 connection share.
+const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
+
+/// The locks whose waiting threads sleep on a futex of their own.
+pub(in crate::stacks::traced) const PARKING_LOCKS: [&str; 2] = ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
+/// The channels for threads in which a sender can wait.
+pub(in crate::stacks::traced) const BOUNDED_CHANNELS: [&str; 4] = [
+    "std::sync::mpmc::array::Channel",
+    "std::sync::mpmc::zero::Channel",
+    "crossbeam_channel::flavors::array::Channel",
+    "crossbeam_channel::flavors::zero::Channel",
+];
 
 /// Where the parts of a task are.
 #[derive(Clone, Copy)]
@@ -79,8 +93,12 @@ pub(super) enum Meaning {
     Hold(Route),
     /// The receiver of a channel: its capacity if it has one, and its counts of messages and senders.
     Receiver { capacity: Option<Route>, sent: Route, received: Route, senders: Route },
-    /// A TCP connection: the offset of its descriptor, and two words that are zero unless a task waits to read.
-    Socket { descriptor: u64, readers: [Route; 2] },
+    /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for it.
+    Socket { descriptor: u64, is_awaited: bool },
+    /// A request of HTTP/2: its connection, and the offset of its stream id.
+    Stream { multiplexer: Route, id: u64 },
+    /// The streams of an HTTP/2 connection.
+    Multiplexer(Route),
 }
 
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
@@ -108,7 +126,8 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
         "tokio::sync::notify::Notified" => (WaitKind::Event, None),
         "tokio::time::sleep::Sleep" => (WaitKind::Timer, None),
         "futures_util::lock::mutex::MutexLockFuture" => (WaitKind::Lock, None),
-        "tokio::io::poll_evented::PollEvented" | SOCKET => (WaitKind::Io, None),
+        "tokio::io::poll_evented::PollEvented" => (WaitKind::Io, None),
+        SOCKET => return Some(Meaning::Socket { descriptor: descriptor(types, of)?, is_awaited: true }),
         RECEIVER | "tokio_util::sync::cancellation_token::WaitForCancellationFuture" => (WaitKind::Message, None),
         _ if of.is_async() => (of_function(&of.path).filter(|kind| kind.is_idle())?, None),
         _ => return None,
@@ -136,8 +155,22 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
     let held = match of.path.as_str() {
         path if is_guard && path.starts_with("tokio::sync::") => SEMAPHORE,
-        path if is_guard && path.starts_with("std::sync::") => "std::sys::",
-        path if is_guard && path.starts_with("lock_api::") => "parking_lot::raw_",
+        path if is_guard && path.starts_with("std::sync::") => {
+            // The first pointer of a read guard leads to the data, which may contain another lock.
+            let lock = of.member("inner_lock").map(|lock| Route(lock.offset, 0));
+            return lock.or_else(|| route(types, of, "std::sys::", &[])).map(Meaning::Hold);
+        }
+        path if is_guard && path.starts_with("lock_api::") => {
+            return PARKING_LOCKS.iter().find_map(|lock| route(types, of, lock, &[])).map(Meaning::Hold);
+        }
+        "std::sync::mpmc::counter::Receiver" | "crossbeam_channel::counter::Receiver" => {
+            return BOUNDED_CHANNELS.iter().find_map(|channel| route(types, of, channel, &[])).map(Meaning::Hold);
+        }
+        "h2::proto::streams::streams::OpaqueStreamRef" => {
+            let (id, _) = types.field((0, of), &["key", "stream_id"])?;
+            return Some(Meaning::Stream { multiplexer: route(types, of, MULTIPLEXER, &[])?, id });
+        }
+        "h2::proto::streams::streams::Streams" => return route(types, of, MULTIPLEXER, &[]).map(Meaning::Multiplexer),
         "tokio::sync::oneshot::Sender" => ONESHOT,
         RECEIVER => {
             let mut count = |fields| route(types, of, "tokio::sync::mpsc::chan::Chan", fields);
@@ -145,14 +178,34 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
             let senders = count(&["tx_count"])?;
             return Some(Meaning::Receiver { capacity: route(types, of, SEMAPHORE, &[]), sent, received, senders });
         }
-        SOCKET => {
-            let (descriptor, _) = types.find((0, of), &|it| it.name == "OwnedFd")?;
-            let mut waiter = |field| route(types, of, "tokio::runtime::io::scheduled_io::Waiters", &[field]);
-            return Some(Meaning::Socket { descriptor, readers: [waiter("reader")?, waiter("head")?] });
+        path if SOCKETS.contains(&path) => {
+            return Some(Meaning::Socket { descriptor: descriptor(types, of)?, is_awaited: false });
         }
         _ => return None,
     };
     route(types, of, held, &[]).map(Meaning::Hold)
+}
+
+fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
+    types.find((0, socket), &|it| it.name == "OwnedFd").map(|(offset, _)| offset)
+}
+
+/// Whether a value carries requests over a connection: it has a socket or a stream, and a handler or the sender of a reply.
+pub(super) fn is_carrier(of: &Type) -> bool {
+    [
+        "hyper::proto::h1::dispatch::Dispatcher",
+        "hyper::proto::h2::server::H2Stream",
+        "hyper::client::dispatch::SendWhen",
+        "h2::proto::connection::Connection",
+    ]
+    .contains(&of.path.as_str())
+}
+
+/// Whether an object of this trait may contain a future or a socket.
+pub(super) fn is_polled(name: &str) -> bool {
+    ["::Future", "::Stream", "::Body", "::Io", "::AsyncConnWithInfo", "::AsyncRead", "::AsyncWrite"]
+        .iter()
+        .any(|end| name.ends_with(end))
 }
 
 /// Whether the futures in a value are request handlers.
@@ -165,7 +218,10 @@ pub(super) fn is_followed(pointer: &Type) -> bool {
     let unique = ["alloc::boxed::Box<", "&mut ", "*mut futures_util::stream::futures_unordered::task::Task<"];
     // The halves of a connection share it.
     let shared = pointer.name.trim_start_matches('&').trim_start_matches("*const alloc::sync::ArcInner<");
-    unique.iter().any(|start| pointer.name.starts_with(start)) || shared.starts_with(SOCKET)
+    let is_socket = SOCKETS.iter().any(|socket| shared.starts_with(socket));
+    unique.iter().any(|start| pointer.name.starts_with(start))
+        || is_socket
+        || shared.starts_with("tokio::io::split::Inner<")
 }
 
 /// Whether a field says nothing about what its future waits for.

@@ -20,6 +20,8 @@ const DEPTH: u32 = 64;
 pub(super) enum Role {
     Awaited,
     Owned,
+    /// The fields of a carrier.
+    Carried,
     /// An async function in this state.
     Suspended(usize),
 }
@@ -54,6 +56,8 @@ pub(super) enum Step {
     Purpose(WaitKind, &'static str),
     /// The later steps of the plan are in a request handler.
     Handler,
+    /// A value of a library that carries requests over a connection.
+    Carrier(&'static Plan),
 }
 
 pub(super) struct Plans {
@@ -89,6 +93,7 @@ impl Plans {
             let (mut steps, of) = (Vec::new(), self.types.get(plan.of));
             match plan.role {
                 Role::Suspended(state) => self.add_state(of, state, &mut steps),
+                Role::Carried => self.add_fields((0, of), Role::Awaited, DEPTH, &mut steps),
                 role => self.add((0, of), role, DEPTH, &mut steps),
             }
             steps
@@ -138,14 +143,20 @@ impl Plans {
                 (variant.value, plan)
             });
             steps.push((at, Step::Enum(tag, variants.collect())));
+        } else if is_awaited && library::is_carrier(of) {
+            steps.push((at, Step::Carrier(self.of(of.id, Role::Carried))));
         } else {
-            if is_awaited && library::has_handlers(of) {
-                steps.push((at, Step::Handler));
-            }
-            for field in of.members.iter().filter(|field| !library::is_skipped(of, field.name)) {
-                let part = (at + field.offset, self.types.get(field.of));
-                self.add(part, role, depth - 1, steps);
-            }
+            self.add_fields((at, of), role, depth, steps);
+        }
+    }
+
+    fn add_fields(&mut self, (at, of): (u64, &'static Type), role: Role, depth: u32, steps: &mut Vec<(u64, Step)>) {
+        if role == Role::Awaited && library::has_handlers(of) {
+            steps.push((at, Step::Handler));
+        }
+        for field in of.members.iter().filter(|field| !library::is_skipped(of, field.name)) {
+            let part = (at + field.offset, self.types.get(field.of));
+            self.add(part, role, depth - 1, steps);
         }
     }
 
@@ -158,8 +169,7 @@ impl Plans {
         let target = self.types.get(target);
         if second.name == "vtable" {
             let name = target.name.split(['<', '+']).next()?.trim_end();
-            let is_polled = ["::Future", "::Stream", "::Body"].iter().any(|end| name.ends_with(end));
-            return is_polled.then_some(Step::Object { pointer: first.offset, vtable: second.offset });
+            return library::is_polled(name).then_some(Step::Object { pointer: first.offset, vtable: second.offset });
         }
         // `join_all` has its futures in a slice of enums.
         let element = target.tag.map(|_| self.of(target.id, role))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::library::{Meaning, Route};
 use super::plan::{Plan, Plans, Step};
 use crate::diag::stack_frame::StackFrame;
-use crate::stacks::traced::actor::{Actor, Holding, Wait, WaitKind};
+use crate::stacks::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
 use crate::stacks::traced::memory::Reader;
 
 /// The most values that are read of one task, the deepest nesting, and the most futures of one slice.
@@ -52,6 +52,12 @@ impl<'a> Walk<'a> {
         self.found
     }
 
+    /// Returns what a variable of a thread holds.
+    pub(super) fn holdings(mut self, plan: &'static Plan, address: u64) -> Vec<Holding> {
+        self.value(plan, address, Around::default());
+        self.holds
+    }
+
     fn value(&mut self, plan: &'static Plan, address: u64, mut around: Around) {
         if self.left == 0 || around.depth == DEPTH {
             return;
@@ -67,10 +73,11 @@ impl<'a> Walk<'a> {
             // Beside another wait, a timer is its time-out.
             let is_timer = |(wait, _): &(Wait, &str)| wait.kind == WaitKind::Timer;
             let has_timeout = waits.iter().any(is_timer);
-            if matches!(&waits[..], [a, b] if is_timer(a) != is_timer(b) && callee.ends_with("::Timeout")) {
+            if !waits.iter().all(is_timer) {
                 waits.retain(|wait| !is_timer(wait));
             }
-            if self.found.len() == found || waits.iter().any(|(wait, _)| wait.kind.is_contention()) {
+            let has_inner = self.found[found..].iter().any(|branch| !branch.frames.is_empty());
+            if !has_inner || waits.iter().any(|(wait, _)| wait.kind.is_contention()) {
                 self.add_branch(callee, &waits, is_handler);
             }
             self.found[found..].iter_mut().for_each(|branch| branch.has_timeout |= has_timeout);
@@ -85,6 +92,7 @@ impl<'a> Walk<'a> {
             Step::Function(frame, _) => self.frames.push(frame),
             Step::Purpose(kind, name) => around.purpose = around.purpose.or(Some((*kind, name))),
             Step::Handler => around.is_handler = true,
+            Step::Carrier(plan) => self.carrier(plan, at, *around),
             Step::Known(meaning, name) => self.known(*meaning, name, at, around)?,
             Step::Enum((offset, size), variants) => {
                 let tag = self.memory.number(at.wrapping_add(*offset), *size)?;
@@ -107,6 +115,27 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
+    /// Gives the connection of a carrier to its handlers. Without one, the carrier is an actor: it links those who wait for
+    /// its replies to the other end of the connection.
+    fn carrier(&mut self, plan: &'static Plan, address: u64, around: Around) {
+        let (holds, waits, found) = (self.holds.len(), self.waits.len(), self.found.len());
+        self.value(plan, address, around);
+        let holds = self.holds.split_off(holds);
+        self.waits.truncate(waits);
+        self.waits.push((Wait { kind: WaitKind::Io, resource: None }, ""));
+        let is_connection = |held: &&Holding| matches!(held, Holding::Sure(Resource::Socket(_) | Resource::Stream(..)));
+        let connection = holds.iter().find(is_connection).copied();
+        if self.found.len() > found {
+            return self.found[found..].iter_mut().for_each(|handler| handler.holds.extend(connection));
+        }
+        let has_multiplexer = holds.iter().any(|held| matches!(held, Holding::Multiplexer(_)));
+        let waits = match connection {
+            Some(Holding::Sure(it)) if !has_multiplexer => vec![Wait { kind: WaitKind::Io, resource: Some(it) }],
+            _ => Vec::new(),
+        };
+        self.found.push(Actor { waits, holds, ..Actor::default() });
+    }
+
     fn follow(&mut self, plan: &'static Plan, pointer: u64, around: Around) -> Option<()> {
         let target = (self.address(pointer, Route(0, 0))?, std::ptr::from_ref(plan));
         if !self.followed.contains(&target) {
@@ -120,32 +149,40 @@ impl<'a> Walk<'a> {
         match meaning {
             Meaning::Wait(kind, route) => {
                 let (kind, name) = around.purpose.unwrap_or((kind, name));
-                let resource = route.and_then(|route| self.address(at, route));
+                let resource = route.and_then(|route| self.address(at, route)).map(Resource::Memory);
                 self.waits.push((Wait { kind, resource }, name));
             }
             Meaning::Children(routes) => {
                 let resource = routes.into_iter().try_fold(at, |at, route| self.address(at, route));
                 // An accept loop may also wait for its empty set.
-                self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(resource?) }, name));
+                self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(Resource::Memory(resource?)) }, name));
             }
             Meaning::Hold(route) => {
                 let resource = self.address(at, route)?;
-                self.holds.push(Holding::Resource(resource));
+                self.holds.push(Holding::Sure(Resource::Memory(resource)));
             }
             Meaning::Receiver { capacity, sent, received, senders } => {
                 let capacity = capacity.and_then(|route| self.address(at, route));
-                self.holds.extend(capacity.map(Holding::Resource));
+                self.holds.extend(capacity.map(Resource::Memory).map(Holding::Sure));
                 let [sent, received, senders] = [sent, received, senders].map(|route| self.word(at, route));
                 // The end of the last sender counts as a message.
                 if sent?.saturating_sub(received?) > u64::from(senders? == 0) {
                     self.holds.push(Holding::UnreadMessages { received: received? });
                 }
             }
-            Meaning::Socket { descriptor, readers } => {
-                if readers.map(|route| self.word(at, route)) == [Some(0); 2] {
-                    let descriptor = self.memory.number(at.wrapping_add(descriptor), 4)?;
-                    self.holds.push(Holding::UnreadSocket(descriptor));
-                }
+            Meaning::Socket { descriptor, is_awaited } => {
+                let socket = Resource::Socket(self.memory.number(at.wrapping_add(descriptor), 4)?);
+                self.holds.push(Holding::Sure(socket));
+                self.waits.extend(is_awaited.then_some((Wait { kind: WaitKind::Io, resource: Some(socket) }, name)));
+            }
+            Meaning::Stream { multiplexer, id } => {
+                let stream =
+                    Resource::Stream(self.address(at, multiplexer)?, self.memory.number(at.wrapping_add(id), 4)?);
+                self.holds.push(Holding::Sure(stream));
+            }
+            Meaning::Multiplexer(route) => {
+                let multiplexer = self.address(at, route)?;
+                self.holds.push(Holding::Multiplexer(multiplexer));
             }
         }
         Some(())

@@ -1,0 +1,107 @@
+//! Recognises what the error of a test says about its servers. Each client library has its own words.
+
+use crate::util::truncate;
+
+/// How clients say that they gave up. A socket's time-out is `EAGAIN`.
+const TIMEOUTS: [&str; 10] = [
+    "timed out",
+    "timedout",
+    "timeout",
+    "time-out",
+    " within ",
+    " in time",
+    "elapsed",
+    "deadline",
+    "wouldblock",
+    "temporarily unavailable",
+];
+
+/// Errors that follow from an earlier panic in the same process.
+const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
+
+/// How clients say that their server has gone.
+const LOST_CONNECTION: [&str; 11] = [
+    "connection",
+    "to connect",
+    "connect error",
+    "connecterror",
+    "(connect",
+    "broken pipe",
+    "brokenpipe",
+    "closed",
+    " eof",
+    "unexpectedeof",
+    "end of file",
+];
+
+pub(crate) fn is_lost_connection(text: &str) -> bool {
+    let text = text.to_lowercase();
+    LOST_CONNECTION.iter().any(|words| text.contains(words))
+}
+
+/// Whether such an error follows from an earlier panic.
+pub(crate) fn is_consequence(text: &str) -> bool {
+    CONSEQUENCES.iter().any(|error| text.contains(error))
+}
+
+pub(crate) fn is_poisoned_lock(text: &str) -> bool {
+    text.contains("PoisonError")
+}
+
+/// Whether the text has this name or location, and not only a longer one.
+pub(crate) fn mentions(text: &str, name: &str) -> bool {
+    text.match_indices(name).any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
+}
+
+pub(crate) fn mentions_timeout(text: &str) -> bool {
+    let text = truncate::text(text).to_lowercase();
+    // Neither compared values count, except errors, nor names such as `election_timeout`.
+    let is_value = |line: &&str| {
+        ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
+    };
+    text.lines().filter(|line| !is_value(line)).any(|line| {
+        let mut found = TIMEOUTS.iter().flat_map(|words| line.match_indices(words));
+        found.any(|(at, words)| !line[..at].ends_with(['_', '.']) && completes(words, &line[at + words.len()..]))
+    })
+}
+
+/// Whether `words` mean a time-out if `rest` follows them.
+fn completes(words: &str, rest: &str) -> bool {
+    let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    match words {
+        " within " if ["second", "minute", "time limit", "attempts", "tries"].iter().any(|it| rest.contains(it)) => {
+            true
+        }
+        " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
+        " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
+        _ => !rest.starts_with('_'),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_outs_of_clients_are_recognised() {
+        for text in
+            ["a reply: Elapsed(())", "timeout: global", "code: DeadlineExceeded", "failed\n  left: Err(TimedOut)"]
+        {
+            assert!(mentions_timeout(text), "{text}");
+        }
+        for text in [
+            "no leader within 1.5 s",
+            "no leader within 200ms",
+            "no leader within a second",
+            "it did not answer in time.",
+        ] {
+            assert!(mentions_timeout(text), "{text}");
+        }
+        for text in ["rows are not in timestamp order", "not within range", "not within 5 % of the mean"] {
+            assert!(!mentions_timeout(text), "{text}");
+        }
+        for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {
+            assert!(!mentions_timeout(text), "{text}");
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Collects the evidence about a failure from a scope and the snapshots of its peers.
+
+use std::time::Instant;
+
+use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use super::peers::Peers;
+use super::problem::Problem;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::diag::error::Error;
+use crate::diag::foreign::client_errors::{self, mentions};
+use crate::diag::foreign::{last_words, places};
+use crate::diag::location::Location;
+use crate::diag::reason::Reason;
+use crate::origin::Snapshot;
+use crate::scope::{Line, PrintedPanic, Scope, UnlinkedExit};
+use crate::stacks::hang::{Chain, Hang};
+
+/// A failed attempt.
+pub(super) struct Failure<'a> {
+    pub(super) scope: &'a Scope,
+    pub(super) peers: &'a Peers,
+    pub(super) output: &'a [Line],
+    pub(super) problem: &'a Problem,
+    pub(super) at: Instant,
+}
+
+impl Failure<'_> {
+    /// Leaves out events that the test knows of, or that its failure shows.
+    pub(super) fn evidence(&self) -> Evidence {
+        let (text, hang) = (self.problem.to_string(), self.peers.stacks.hang());
+        let symptom = self.symptom(&text);
+        let (exits, calls) = (self.exits(), self.calls(&hang, &text));
+        let panics = self.panics(&text, &symptom, &exits);
+        Evidence { symptom, exits, panics, hang, calls, place: self.peers.place.clone() }
+    }
+
+    /// `text` is the failure. It may quote the errors of any client.
+    fn symptom(&self, text: &str) -> Symptom {
+        let error = self.problem.error();
+        let is_of_node = |error: &Error| error.is_panic() || error.is_boot_failed() || error.down_reason().is_some();
+        let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.panic().is_some());
+        let unlinked = self.scope.unlinked_exits();
+        let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
+        names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
+        names.retain(|name| mentions(text, name));
+        names.sort_by_key(|name| error.and_then(Error::node).is_none_or(|node| node.split('@').next() != Some(name)));
+        Symptom {
+            has_waited: self.problem.is_timeout(),
+            is_barrier: error.is_some_and(Error::is_barrier),
+            is_lost_connection: client_errors::is_lost_connection(text),
+            is_explained: error.is_some_and(is_of_node) || is_rank_panic && !self.problem.is_timeout(),
+            nodes: names.into_iter().map(|name| self.peers.id(name)).collect(),
+        }
+    }
+
+    fn exits(&self) -> Vec<Exit> {
+        let linked = self.scope.and_outer().flat_map(|scope| scope.incidents().exits());
+        let linked = linked.filter(|exit| exit.may_explain(self.at)).map(|exit| self.exit(&exit, Relation::Linked));
+        let relation = |unlinked: &UnlinkedExit| match unlinked.may_explain(self.at) {
+            false => Relation::Expected,
+            true if self.peers.all().any(|peer| peer.name() != unlinked.exit.node) => Relation::Unlinked,
+            true => Relation::Only,
+        };
+        let unlinked = self.scope.unlinked_exits().into_iter().filter(|it| it.exit.at <= self.at);
+        let mut all: Vec<_> = linked.chain(unlinked.map(|it| self.exit(&it.exit, relation(&it)))).collect();
+        all.sort_by_key(|exit| std::cmp::Reverse(exit.before));
+        all
+    }
+
+    fn exit(&self, exit: &UnexpectedExit, relation: Relation) -> Exit {
+        let abort = rustix::process::Signal::ABORT.as_raw();
+        Exit {
+            node: self.peers.id(&exit.node),
+            what: exit.what_happened(),
+            status: exit.ending.exit.to_string(),
+            location: exit.location.clone(),
+            before: self.at.saturating_duration_since(exit.at),
+            is_crash: exit.is_crash(),
+            may_follow_panic: !matches!(exit.ending.exit, Reason::Killed(signal) if signal != abort),
+            relation,
+        }
+    }
+
+    fn panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
+        // A panic that the test received may have left a lock that later calls cannot take.
+        let printed = self.peers.panics.of_test(self.scope, self.output, client_errors::is_poisoned_lock(text));
+        let own = self.problem.location().unwrap_or_default();
+        let panic = |(at, panic): (usize, &PrintedPanic)| {
+            let (node, message) = (self.peers.id(&panic.node), panic.message.clone().unwrap_or_default());
+            // The last output of a node may be read after its end.
+            let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
+            if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
+                return None;
+            }
+            let next = printed[at + 1..].iter().find(|next| next.node == panic.node);
+            let has_crashed = |peer: &&Snapshot| peer.crashed_after(&panic.node, panic.at);
+            let is_past = |peer: &Snapshot| {
+                peer.process().is_some()
+                    || !symptom.nodes.contains(&node) && !exits.iter().any(|exit| exit.node == node)
+            };
+            let role = match () {
+                () if next.is_some_and(is_cleanup_notice) => Role::InCleanup,
+                () if self.peers.listed().find(has_crashed).is_some_and(is_past) => Role::Past,
+                () if client_errors::is_consequence(&message) => Role::Consequence,
+                () => Role::Original,
+            };
+            let (raised_at, before) = (Location::parse(&panic.location)?, self.at.saturating_duration_since(panic.at));
+            let caller = self.peers.panics.caller(panic, self.output, &self.peers.stacks);
+            let (location, raised_at) = match caller.location {
+                Some(caller) => (caller, Some(raised_at)),
+                None => (raised_at, None),
+            };
+            let lacks_backtrace = caller.lacks_backtrace;
+            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role })
+        };
+        printed.iter().enumerate().filter_map(panic).collect()
+    }
+
+    fn calls(&self, hang: &Hang, text: &str) -> Vec<Call> {
+        let in_flight = self.peers.functions().in_flight;
+        let call = |(node, function, place): (String, String, String)| {
+            let is_it = |(called, chain): &&(String, Chain)| {
+                *called == function && chain.parties.first().is_some_and(|party| *party.node.name == node)
+            };
+            Call {
+                chain: hang.calls.iter().find(is_it).map(|(_, chain)| chain.clone()).unwrap_or_default(),
+                location: places::location(&place),
+                is_awaited: in_flight.contains(&(node.clone(), function.clone())),
+                is_named: mentions(text, &function),
+                node: self.peers.id(&node),
+                function,
+                place,
+            }
+        };
+        self.peers.running().into_iter().map(call).collect()
+    }
+}
+
+/// Whether it only says that another panic cannot unwind.
+fn is_abort_notice(panic: &PrintedPanic) -> bool {
+    panic.message.as_deref().is_some_and(|message| last_words::ABORTING.contains(&message))
+        || panic.location.contains("core/src/panicking.rs")
+}
+
+/// Whether it says that the panic before it happened during another one.
+fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
+    panic.message.as_deref() == Some(last_words::IN_CLEANUP)
+}

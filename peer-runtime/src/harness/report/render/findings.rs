@@ -1,0 +1,142 @@
+//! Renders the first cause of a failure, and each kind of finding.
+
+use std::fmt::Write;
+
+use super::waits;
+use crate::diag::node_id::NodeId;
+use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic};
+use crate::stacks::hang::{Missing, Request};
+use crate::util::timeouts::tenths;
+
+const UNKNOWN: &str = "the cause is unknown";
+
+/// The block that begins a report.
+pub(crate) fn block(cause: &FirstCause) -> String {
+    let mut parts = Vec::new();
+    for (at, proof) in cause.proofs.iter().enumerate() {
+        parts.push(format!("{}{}", if at == 0 { "" } else { "also, " }, counted(proof, !is_one_event(cause))));
+    }
+    for path in &cause.paths {
+        // The proof has the lines of a request that ends in it.
+        let is_shown = |party| cause.proofs.iter().flat_map(|it| it.finding.parties()).any(|it| it.is_alike(party));
+        parts.push(match (path, path.parties()) {
+            (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
+            (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
+            _ => text(path, false),
+        });
+    }
+    let facts: Vec<String> = cause.missing.iter().map(missing).collect();
+    let candidates = cause.candidates.iter().map(|candidate| counted(candidate, true));
+    let mut sections = [("facts about the nodes", facts), ("candidates", candidates.collect())]
+        .into_iter()
+        .filter(|(_, all)| !all.is_empty());
+    let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
+    // The place of a call, or of the test, says what it says. A request could be taken for an accusation.
+    if matches!(cause.head(), None | Some(Finding::Request(_))) {
+        parts.push(match sections.next() {
+            Some(first) => format!("{UNKNOWN}; {}", section(first)),
+            None if cause.head().is_some_and(|head| head.parties().is_empty()) => UNKNOWN.to_owned(),
+            None => format!("{UNKNOWN}: a healthy server can wait like this, too"),
+        });
+    }
+    parts.extend(sections.map(section));
+    parts.join("\n")
+}
+
+/// Whether the block has nothing but an event, so that the failure can say how much later it came.
+pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
+    cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
+}
+
+/// The cause in one line. `None` if the failure of the test says more.
+pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
+    let line = match cause.head()? {
+        Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
+        Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
+            Some(last) if last.node == *node => format!("a request to {node} waited {}", last.trace.place()),
+            Some(last) => format!("a request to {node} waited on {} {}", last.node, last.trace.place()),
+            None => format!("a request to {node} got no answer"),
+        },
+        head => text(head, false).lines().take(1).collect(),
+    };
+    Some(match cause.proofs.first().map(|proof| &proof.others[..]) {
+        Some(others @ [_, ..]) => format!("{line} (and {})", more_nodes(others)),
+        _ if cause.class() == Class::Path && matches!(cause.head(), Some(Finding::Request(_))) => {
+            format!("{UNKNOWN}; {line}")
+        }
+        _ => line,
+    })
+}
+
+/// A finding that may have nothing to do with the failure, as a comment.
+pub(crate) fn aside(aside: &Counted) -> String {
+    match aside.finding {
+        Finding::Panic(_) => counted(aside, true),
+        _ => format!("perhaps unrelated: {}", counted(aside, false)),
+    }
+}
+
+fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
+    let mut text = text(finding, with_time);
+    if !others.is_empty() {
+        let _ = write!(text, "\n  and {}: {}", more_nodes(others), waits::list(others));
+    }
+    text
+}
+
+fn more_nodes(others: &[NodeId]) -> String {
+    format!("{} more node{}", others.len(), if others.len() == 1 { "" } else { "s" })
+}
+
+fn text(finding: &Finding, with_time: bool) -> String {
+    let before = finding.before().filter(|_| with_time);
+    let when = before.map(|before| format!(" ({} before the failure)", tenths(before))).unwrap_or_default();
+    match finding {
+        Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
+        Finding::Panic(it) => panic(it, &when),
+        Finding::Stopped(node) => format!("{node} does not run: a signal such as SIGSTOP has stopped it"),
+        Finding::Cycle(cycle) => waits::cycle(cycle),
+        Finding::Chain(chain) => waits::chain(chain),
+        Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
+            (steps, _) if steps.is_empty() => unanswered(request),
+            (steps, Some(age)) => format!("{}; {} before the failure:{steps}", unanswered(request), tenths(age)),
+            (steps, None) => format!("{}:{steps}", unanswered(request)),
+        },
+        Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
+        Finding::Test(place) => format!("the test was still waiting {place}"),
+    }
+}
+
+fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, .. }: &Panic, when: &str) -> String {
+    let status = status.as_ref().map(|status| format!(" ({status})")).unwrap_or_default();
+    let line = format!("{node} panicked at {location}: {message}{status}{when}");
+    match raised_at {
+        Some(library) => format!("{line}\n  raised at {library}"),
+        None if *lacks_backtrace => format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
+        None => line,
+    }
+}
+
+fn unanswered(Request { node, port, waited, .. }: &Request) -> String {
+    match waited {
+        Some(waited) => format!("a request to {node} (port {port}) had no answer for {}", tenths(*waited)),
+        None => format!("a client of {node} (port {port}) may have got no answer"),
+    }
+}
+
+fn runs(Call { node, function, place, .. }: &Call) -> String {
+    format!("{node} still runs `{function}`, {place}")
+}
+
+fn missing(Missing { node, others, example }: &Missing) -> String {
+    // The function that a closure or an async block calls says more than the one that has spawned it.
+    let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
+    let function = frames.clone().find(|it| it.function != "main").or(frames.next());
+    let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();
+    let (kind, place) = (example.kind(), example.trace.place());
+    format!("{node} lacks a {kind}{function} that the {others} other nodes have; on {} it is {place}", example.node)
+}
+
+fn indent(text: &str) -> String {
+    format!("  {}", text.replace('\n', "\n  "))
+}

@@ -1,0 +1,138 @@
+//! Follows a wait through the graph, until it ends or meets a cycle.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::actor::{Progress, WaitKind};
+use super::graph::{Edge, Graph, Holder, Id, Key};
+use crate::stacks::hang::{Chain, Cycle, End, Link, Party};
+
+/// The most actors of a chain, and the most that are listed without an order.
+const LONGEST: usize = 12;
+const UNORDERED: usize = 4;
+
+/// A chain, with its actors and the position of the cycle that it meets.
+#[derive(Default)]
+pub(super) struct Followed {
+    pub(super) chain: Chain,
+    pub(super) actors: Vec<Id>,
+    pub(super) cycle: Option<usize>,
+}
+
+pub(super) struct Chains<'a> {
+    pub(super) graph: &'a Graph<'a>,
+    pub(super) cycles: Vec<Cycle>,
+    /// The position of the cycle of each member.
+    pub(super) members: BTreeMap<Id, usize>,
+}
+
+impl<'a> Chains<'a> {
+    pub(super) fn of(graph: &'a Graph<'a>) -> Self {
+        let mut chains = Self { graph, cycles: Vec::new(), members: BTreeMap::new() };
+        for (cycle, way_out) in graph.cycles() {
+            chains.members.extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
+            let members: Vec<Party> = cycle.iter().filter_map(|(id, _)| chains.party(*id, None)).collect();
+            let locks = cycle.iter().filter(|(_, edge)| edge.link == Link::Holds(WaitKind::Lock));
+            let waiters = chains.distinct(locks.flat_map(|(_, edge)| graph.waiters(edge.key)), &members);
+            chains.cycles.push(Cycle { members, waiters, way_out, holds_up_request: false, age: None });
+        }
+        chains
+    }
+
+    fn party(&self, id: Id, link: Option<Link>) -> Option<Party> {
+        self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
+    }
+
+    /// The first of these actors that differ from each other, and from the `known` ones.
+    fn distinct(&self, actors: impl Iterator<Item = Id>, known: &[Party]) -> Vec<Party> {
+        let mut seen = BTreeSet::new();
+        let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
+        let mut all: Vec<Party> = parties.filter_map(|id| self.party(id, None)).collect();
+        all.retain(|party| !known.iter().any(|it| it.is_alike(party)));
+        all.sort();
+        all.dedup_by(|a, b| a.is_alike(b));
+        all.truncate(UNORDERED);
+        all
+    }
+
+    /// Follows the wait of an actor.
+    pub(super) fn behind_actor(&self, id: Id) -> Followed {
+        let mut followed = Followed::default();
+        if let Some(edge) = self.visit(id, None, &mut followed) {
+            self.follow(edge, &mut followed);
+        }
+        followed
+    }
+
+    /// Follows a connection of a client.
+    pub(super) fn behind_edge(&self, edge: Edge) -> Followed {
+        let mut followed = Followed::default();
+        self.follow(edge, &mut followed);
+        followed
+    }
+
+    fn follow(&self, first: Edge, followed: &mut Followed) {
+        let mut next = Some(first);
+        while let Some(edge) = next.filter(|_| followed.actors.len() < LONGEST) {
+            let Some(holder) = self.holder(edge) else {
+                followed.chain.end = self.dead_end(edge, &followed.chain.parties);
+                return;
+            };
+            if followed.actors.contains(&holder.id) {
+                // A task may have dropped the guard that its memory shows.
+                let is_own = followed.actors.last() == Some(&holder.id);
+                followed.chain.end = if is_own { End::Unknown } else { End::Loop };
+                return;
+            }
+            let is_guessed_lock = holder.is_guess && edge.link == Link::Holds(WaitKind::Lock);
+            let edge = if is_guessed_lock { Edge { link: Link::MayHold, ..edge } } else { edge };
+            next = self.visit(holder.id, Some(edge), followed);
+            if self.graph.actor(holder.id).frames.is_empty() && next.is_none() && edge.from.is_some() {
+                followed.chain.end = self.dead_end(edge, &[]);
+            }
+        }
+    }
+
+    /// Adds an actor to the chain, and returns its wait. That does not lead back over the connection by which it was reached.
+    fn visit(&self, id: Id, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
+        followed.actors.push(id);
+        followed.chain.parties.extend(self.party(id, by.map(|edge| edge.link)));
+        if let Some(cycle) = self.members.get(&id) {
+            (followed.cycle, followed.chain.end) = (Some(*cycle), End::Cycle);
+            return None;
+        }
+        let back = by.and_then(|edge| edge.from).map(|from| from.other());
+        let waits = self.graph.actor(id).progress != Progress::Spins;
+        self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back))
+    }
+
+    /// A guess is followed only if something else supports it.
+    fn holder(&self, edge: Edge) -> Option<Holder> {
+        let holders = self.graph.holders(edge.key);
+        let is_wrong = |holder: &Holder| {
+            let is_stalled = matches!(self.graph.actor(holder.id).progress, Progress::Spins | Progress::BlocksRuntime);
+            is_stalled || self.members.contains_key(&holder.id)
+        };
+        let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
+        let first = holders.first().filter(|holder| !holder.is_guess || is_only);
+        holders.iter().find(|holder| is_wrong(holder)).or(first).copied()
+    }
+
+    /// What is known about a wait that has no holder to follow.
+    fn dead_end(&self, edge: Edge, known: &[Party]) -> End {
+        let (Key::Local(node, _) | Key::Endpoint(node, ..)) = edge.key;
+        let node = self.graph.nodes[node].id.clone();
+        let other_end = edge.from.and_then(|from| self.graph.socket(from.other()));
+        match edge.link {
+            Link::Listener => End::Unaccepted(node),
+            Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => End::Unread(node),
+            Link::Connection => End::Unseen(node),
+            Link::Holds(WaitKind::Lock) => {
+                // A waiter may hold the lock already, in a temporary value.
+                let waiters = self.graph.waiters(edge.key).filter(|id| self.graph.actor(*id).is_thread);
+                let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
+                if all.is_empty() { End::Unknown } else { End::AnyOf(all) }
+            }
+            _ => End::Unknown,
+        }
+    }
+}

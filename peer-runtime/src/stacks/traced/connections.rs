@@ -1,0 +1,86 @@
+//! The TCP connections of this process, and the requests on them that have no answer.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use super::exchange::{self, Exchange, Request, Status};
+use super::sockets::Endpoint;
+use crate::os::{self, Inspected};
+
+/// How many closed connections are remembered.
+const CLOSED: usize = 256;
+
+/// How long after the end of a request a failure may be its consequence.
+pub(super) const RELATED: Duration = Duration::from_millis(600);
+
+/// A connection, as far as it was seen.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tracked {
+    pub(super) endpoint: Endpoint,
+    /// When it was first seen, and last.
+    pub(super) seen: [Instant; 2],
+    /// Its last request if it speaks HTTP/2, and if it does not. That is only known when the server is.
+    pub(super) framed: Option<Seen>,
+    pub(super) plain: Option<Seen>,
+}
+
+/// A request, and when it was last seen like this.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Seen {
+    pub(super) request: Request,
+    pub(super) at: Instant,
+}
+
+impl Seen {
+    pub(super) fn age(self) -> Duration {
+        self.at.saturating_duration_since(self.request.sent_at)
+    }
+
+    pub(super) fn unanswered_since(self) -> Option<Instant> {
+        (self.request.status == Status::Unanswered).then_some(self.request.sent_at)
+    }
+
+    /// Whether it may have lacked an answer until a moment before `failed_at`.
+    pub(super) fn may_explain(self, failed_at: Instant) -> bool {
+        self.request.status != Status::Answered && self.request.sent_at <= failed_at && failed_at < self.at + RELATED
+    }
+}
+
+pub(super) struct Connections {
+    /// By their inodes.
+    open: BTreeMap<u64, (Exchange, Tracked)>,
+    closed: VecDeque<Tracked>,
+}
+
+impl Connections {
+    pub(super) const fn new() -> Self {
+        Self { open: BTreeMap::new(), closed: VecDeque::new() }
+    }
+
+    /// Reads the counters of all connections. Returns the time of that reading.
+    pub(super) fn update(&mut self) -> Instant {
+        let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
+        for (inode, descriptor) in Inspected::own().sockets() {
+            let Ok(descriptor) = descriptor.try_into() else { continue };
+            let Some(counters) = os::tcp_counters(descriptor) else { continue };
+            let new = || {
+                let (local, remote) = os::connection_addresses(descriptor)?;
+                let endpoint = Endpoint::new(local, remote);
+                Some((Exchange::default(), Tracked { endpoint, seen: [now; 2], framed: None, plain: None }))
+            };
+            let Some((mut exchange, mut tracked)) = before.remove(&inode).or_else(new) else { continue };
+            // A request that the client has cancelled keeps the time at which it was last seen.
+            let seen = |request| Seen { request, at: now };
+            tracked.framed = exchange.update(counters, now).map(seen).or(tracked.framed);
+            (tracked.plain, tracked.seen[1]) = (exchange::plain_request(&counters, now).map(seen), now);
+            self.open.insert(inode, (exchange, tracked));
+        }
+        self.closed.extend(before.into_values().map(|(_, tracked)| tracked));
+        self.closed.drain(..self.closed.len().saturating_sub(CLOSED));
+        now
+    }
+
+    pub(super) fn all(&self) -> Vec<Tracked> {
+        self.closed.iter().chain(self.open.values().map(|(_, tracked)| tracked)).copied().collect()
+    }
+}

@@ -1,0 +1,142 @@
+//! Says what the threads, tasks and connections of all nodes show at one moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::actor::{Actor, Progress, Resource, WaitKind};
+use super::chains::{Chains, Followed};
+use super::graph::{Graph, Id, NodeState};
+use super::requests::Clients;
+use crate::stacks::hang::{Chain, Hang, Missing, Request, State};
+use crate::stacks::view::Functions;
+
+#[cfg(test)]
+mod tests;
+
+/// What the nodes show.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) hang: Hang,
+    /// Why an actor is of interest. Each text continues "a task that ..".
+    pub(super) marks: BTreeMap<Id, Vec<&'static str>>,
+}
+
+impl Findings {
+    pub(super) fn of(nodes: &[NodeState<'_>], clients: Clients<'_>, functions: &Functions) -> Self {
+        let graph = Graph::of(nodes);
+        let chains = Chains::of(&graph);
+        let mut findings = Self::default();
+        findings.hang.cycles.clone_from(&chains.cycles);
+        chains.members.keys().for_each(|id| findings.mark(*id, "is in a cycle of waits"));
+        for unanswered in clients.unanswered(&chains) {
+            let (node, chain) = (nodes[unanswered.node].id.clone(), findings.of_request(unanswered.followed));
+            findings.hang.requests.push(Request {
+                node,
+                port: unanswered.port,
+                waited: unanswered.waited,
+                chain,
+                age: None,
+            });
+        }
+        for (node, function) in &functions.in_flight {
+            let runs_it = |(id, actor): &(Id, &Actor)| {
+                *nodes[id.0].id.name == **node && actor.frames.iter().any(|frame| frame.is_part_of(function))
+            };
+            // What the function has spawned is a part of it, too. The function itself is the outermost frame of its own.
+            let is_spawned = |actor: &Actor| actor.frames.last().is_some_and(|frame| frame.function != *function);
+            let actors = graph.actors().filter(runs_it);
+            if let Some((id, _)) = actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on())) {
+                let chain = findings.of_request(chains.behind_actor(id));
+                findings.hang.calls.push((function.clone(), chain));
+            }
+        }
+        findings.add_stalls_and_suspects(&chains);
+        findings
+    }
+
+    fn mark(&mut self, id: Id, text: &'static str) {
+        let marks = self.marks.entry(id).or_default();
+        if !marks.contains(&text) {
+            marks.push(text);
+        }
+    }
+
+    fn of_request(&mut self, Followed { chain, actors, cycle }: Followed) -> Chain {
+        for (at, id) in actors.into_iter().enumerate() {
+            self.mark(id, if at == 0 { "has not answered a request" } else { "is awaited by a request" });
+        }
+        cycle.into_iter().for_each(|cycle| self.hang.cycles[cycle].holds_up_request = true);
+        chain
+    }
+
+    fn add_stalls_and_suspects(&mut self, chains: &Chains<'_>) {
+        // Equal tasks share their frames, so thousands of them are folded without a comparison of texts.
+        let mut seen = BTreeMap::new();
+        for (id, actor) in chains.graph.actors().filter(|(_, actor)| !actor.frames.is_empty()) {
+            let is_stalled = matches!(actor.progress, Progress::Spins | Progress::BlocksRuntime);
+            if !is_stalled && (actor.progress != Progress::None || !actor.is_contended() && !actor.leaves_messages()) {
+                continue;
+            }
+            let state = *seen.entry((id.0, actor.frames.as_ptr(), actor.progress)).or_insert_with(|| {
+                let Followed { mut chain, actors, cycle } = chains.behind_actor(id);
+                let holder = actors.get(1).map(|id| chains.graph.actor(*id));
+                if is_stalled {
+                    self.hang.stalls.push(chain);
+                    return Some(actor.state());
+                }
+                let is_usual = holder.is_some_and(|it| it.progress == Progress::Moves)
+                    || is_in_idle_pool(actor, holder, chains.graph.nodes[id.0].actors);
+                let state = match actor.is_contended() && !is_usual {
+                    true => actor.state(),
+                    false => actor.leaves_messages().then_some(State::LeavesMessages)?,
+                };
+                chain.parties.first_mut()?.state = state;
+                self.hang.suspects.extend(cycle.is_none().then_some(chain));
+                Some(state)
+            });
+            state.into_iter().for_each(|state| self.mark(id, state.words()));
+        }
+    }
+}
+
+/// Whether it waits for its turn at a shared receiver or listener: the holder runs the same function, and waits for work.
+fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool {
+    let is_idle_colleague = |other: &Actor| {
+        let accepts = other.frames.first().is_some_and(|callee| callee.function.contains("accept"));
+        let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
+        (other.waits_for(WaitKind::Message) || accepts) && own == others
+    };
+    // The guard of a thread may be a temporary value. Threads come first.
+    let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
+    actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
+}
+
+/// What one of these nodes has not spawned, although all others have. They run the same executable, and each comes with what
+/// it has spawned. Two nodes are too few to say which one is unusual.
+pub(super) fn missing(siblings: &[(NodeState<'_>, &BTreeSet<u64>)]) -> Vec<Missing> {
+    let mut all = Vec::new();
+    for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
+        let (other, _) = siblings[(at + 1) % siblings.len()];
+        let is_lacking = |spawned: u64| {
+            !own.contains(&spawned)
+                && siblings.iter().filter(|(_, all)| all.contains(&spawned)).count() == siblings.len() - 1
+        };
+        // The actors that serve clients come and go.
+        let is_accepted = |resource| match resource {
+            Resource::Socket(descriptor) => (other.sockets.open.get(&descriptor))
+                .is_some_and(|it| !it.is_listener && other.sockets.listener(it.endpoint.local).is_some()),
+            _ => false,
+        };
+        let mut seen = BTreeSet::from([0]);
+        for actor in other.actors.iter().filter(|actor| seen.insert(actor.spawned) && is_lacking(actor.spawned)) {
+            if !actor.is_handler && !actor.resources().any(is_accepted) {
+                let example = actor.party(other.id, None);
+                all.extend(example.map(|example| Missing {
+                    node: node.id.clone(),
+                    others: siblings.len() - 1,
+                    example,
+                }));
+            }
+        }
+    }
+    all
+}

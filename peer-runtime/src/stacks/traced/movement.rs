@@ -1,0 +1,185 @@
+//! Watches the threads and tasks of a node, to tell those that move from those that wait, spin, or block their runtime.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::actor::{Actor, Holding, Progress, Resource};
+use super::progress::{Baseline, Counters, Pace};
+use super::tasks::{Task, TaskSample, Tasks};
+use super::thread::Thread;
+use crate::os::Inspected;
+
+/// How many tasks with the same frames are watched. The others count as the last of these.
+const ALIKE: usize = 32;
+
+/// How long a task must spin, or keep its thread, before that is a bug and not a piece of work.
+const LASTING: Duration = Duration::from_secs(1);
+
+/// A running node.
+pub(super) struct Process<'a> {
+    pub(super) pid: u32,
+    pub(super) baseline: &'a Baseline,
+    pub(super) threads: &'a [Thread],
+    /// The threads that run the user's code.
+    pub(super) users: &'a [&'a Thread],
+    pub(super) tasks: Option<&'a Tasks<'a>>,
+}
+
+/// A task, and what became of it.
+pub(super) struct Watched {
+    pub(super) task: Task,
+    pub(super) first: TaskSample,
+    has_moved: bool,
+    /// In how many rounds it was running, and in how many it was running or scheduled.
+    running: u32,
+    runnable: u32,
+}
+
+impl Watched {
+    pub(super) fn new(task: Task, first: TaskSample) -> Self {
+        Self { task, first, has_moved: false, running: 0, runnable: 0 }
+    }
+
+    pub(super) fn spawned(&self) -> u64 {
+        self.task.spawned()
+    }
+
+    /// Its branches, which move if they differ from those of an earlier sample.
+    pub(super) fn since(self, before: &TaskSample) -> impl Iterator<Item = Actor> + use<> {
+        let is_still = !self.first.is_running && is_same(&before.branches, &self.first.branches);
+        let progress = if is_still { Progress::None } else { Progress::Moves };
+        self.first.branches.into_iter().map(move |branch| Actor { progress, ..branch })
+    }
+}
+
+/// Sets the progress of the threads in `actors`, and adds the tasks. What looks like a spin or a blocked runtime is watched
+/// until it ends, or has lasted. Other threads may compute for a long time, so their spin must last until `longest`.
+pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched: Vec<Watched>, longest: Duration) {
+    if watched.is_empty() && actors.iter().all(Actor::is_in_block_on) {
+        return;
+    }
+    let has_runnable_task = watched.iter().any(|it| it.first.is_running || it.first.is_scheduled);
+    let tids = process.threads.iter().filter_map(|it| it.tid);
+    let (mut pace, began) = (Pace::new(process.pid, tids, has_runnable_task), Instant::now());
+    let spinning = loop {
+        read_again(process.tasks, &mut watched, &mut pace);
+        let polled: Vec<u64> =
+            watched.iter().filter(|it| it.running == pace.taken()).map(|it| it.task.address).collect();
+        let mut has_lasted = true;
+        for (thread, actor) in process.users.iter().zip(actors.iter_mut()) {
+            let is_lasting;
+            (actor.progress, is_lasting) = of_thread(process, thread, actor, &polled);
+            has_lasted &= is_lasting;
+        }
+        let spinning = spinning_tasks(process, actors, &watched, &pace);
+        if has_lasted && (spinning.is_empty() || began.elapsed() >= LASTING) || began.elapsed() >= longest {
+            break spinning;
+        }
+    };
+    for Watched { task, first, has_moved, .. } in watched {
+        let progress = match () {
+            () if spinning.contains(&task.address) => Progress::Spins,
+            () if first.is_running => {
+                lend_connections(process.users, actors, task, &first);
+                continue;
+            }
+            () if has_moved => Progress::Moves,
+            () => Progress::None,
+        };
+        actors.extend(first.branches.into_iter().map(|branch| Actor { progress, ..branch }));
+    }
+}
+
+/// What a thread has done since its sample, and whether a longer watch is needless. `polled` has the tasks that were running
+/// in all rounds.
+fn of_thread(process: &Process<'_>, thread: &Thread, actor: &Actor, polled: &[u64]) -> (Progress, bool) {
+    let Some(tid) = thread.tid else { return (Progress::None, true) };
+    let history = process.baseline.of(tid);
+    if actor.is_in_runtime && history.is_some_and(|it| it.was_asleep && it.unchanged_for >= LASTING) {
+        return (Progress::BlocksRuntime, true);
+    }
+    let Some((history, now)) = history.zip(Counters::of(process.pid, tid)) else { return (Progress::Moves, true) };
+    let is_there = Inspected(process.pid).blocked_call(tid).map(|call| call.stack_pointer == thread.stack_pointer);
+    let keeps_task = actor.is_in_runtime && polled.iter().any(|task| thread.words.contains(task));
+    let progress = match history.counters.until(now) {
+        Progress::None if is_there == Some(false) && !keeps_task => Progress::Moves,
+        Progress::None if keeps_task || actor.is_in_runtime && is_there == Some(true) => Progress::BlocksRuntime,
+        // A loop that sleeps or prints moves, but its task never yields.
+        Progress::Moves if keeps_task && history.counters.ran(now) => Progress::BlocksRuntime,
+        // In `block_on`, the tasks say what spins.
+        Progress::Spins if actor.is_in_block_on() => Progress::Moves,
+        progress => progress,
+    };
+    let has_lasted = history.unchanged_for + history.counters.time_until(now) >= LASTING;
+    let is_settled = match progress {
+        Progress::None | Progress::Moves => true,
+        // On a loaded machine, a short computation takes long.
+        Progress::Spins => actor.is_in_runtime && has_lasted && history.counters.run_time_until(now) >= LASTING / 4,
+        Progress::BlocksRuntime => has_lasted,
+    };
+    (progress, is_settled)
+}
+
+/// The addresses of the tasks that spin and yield. The thread of one that does not yield shows that itself.
+fn spinning_tasks(process: &Process<'_>, threads: &[Actor], watched: &[Watched], pace: &Pace) -> Vec<u64> {
+    let polling: Vec<_> = process.users.iter().zip(threads).filter(|(_, actor)| actor.is_in_runtime).collect();
+    if polling.iter().any(|(_, actor)| actor.progress != Progress::Moves) {
+        return Vec::new();
+    }
+    let contenders = watched.iter().filter(|it| it.runnable > pace.taken() / 2).count();
+    let spins = |it: &&Watched| {
+        let is_alone = contenders == 1 && polling.iter().all(|(thread, _)| thread.words.contains(&it.task.address));
+        pace.shows_spin(it.running, it.runnable, is_alone)
+    };
+    watched.iter().filter(spins).map(|it| it.task.address).collect()
+}
+
+/// The memory of a running task shows where it waited last, and its thread shows where it is now. So the thread stands for the
+/// task: it gets its connections, and those who wait for its end.
+fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample: &TaskSample) {
+    let polls = |(thread, actor): &(&&Thread, &mut Actor)| {
+        actor.is_in_runtime && actor.progress != Progress::Moves && thread.words.contains(&task.address)
+    };
+    for (_, actor) in users.iter().zip(threads).filter(polls) {
+        let connections =
+            sample.branches.iter().flat_map(Actor::resources).filter(|it| !matches!(it, Resource::Memory(_)));
+        actor.holds.extend(connections.chain([Resource::Memory(task.address)]).map(Holding::Sure));
+    }
+}
+
+fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
+    let mut groups: BTreeMap<_, Vec<&mut Watched>> = BTreeMap::new();
+    for watched in all {
+        let TaskSample { is_running, is_scheduled, branches } = &watched.first;
+        let place = branches.first().map(|it| (it.frames.as_ptr(), it.is_contended(), it.leaves_messages()));
+        groups.entry((place, *is_running || *is_scheduled || watched.runnable > 0)).or_default().push(watched);
+    }
+    for _ in 0..pace.rounds() {
+        pace.next_round();
+        let Some(tasks) = tasks else { continue };
+        for watched in groups.values_mut().flat_map(|group| group.iter_mut().take(ALIKE)) {
+            let now = tasks.read(watched.task);
+            watched.running += u32::from(now.is_running);
+            watched.runnable += u32::from(now.is_running || now.is_scheduled);
+            // The memory of a running task says little.
+            if watched.first.is_running && !now.is_running {
+                (watched.first, watched.has_moved) = (now, true);
+            } else if !watched.first.is_running {
+                watched.has_moved |= !now.is_running && !is_same(&watched.first.branches, &now.branches);
+            }
+        }
+    }
+    for group in groups.values_mut().filter(|group| group.len() > ALIKE) {
+        let has_moved = group[ALIKE - 1].has_moved;
+        group[ALIKE..].iter_mut().for_each(|watched| watched.has_moved = has_moved);
+    }
+}
+
+fn is_same(before: &[Actor], after: &[Actor]) -> bool {
+    let is_same = |(a, b): (&Actor, &Actor)| {
+        let is_there = Arc::ptr_eq(&a.frames, &b.frames) || a.frames.is_empty() && b.frames.is_empty();
+        is_there && a.waits == b.waits && a.holds == b.holds
+    };
+    before.len() == after.len() && before.iter().zip(after).all(is_same)
+}

@@ -1,0 +1,132 @@
+//! Finds the requests that the nodes had not answered when a test failed.
+
+use std::time::{Duration, Instant};
+
+use super::chains::{Chains, Followed};
+use super::connections::{Seen, Tracked};
+use super::exchange::Status;
+use super::graph::Edge;
+use super::sockets::{Endpoint, Sockets};
+use crate::stacks::hang::{Link, State};
+
+/// A request that is younger may simply be under way.
+const YOUNGEST: Duration = Duration::from_millis(150);
+
+/// The most connections that are followed.
+const FOLLOWED: usize = 64;
+
+/// Whether the connections of a node may have the control frames of HTTP/2.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Framing {
+    Http2,
+    Plain,
+    Unknown,
+}
+
+/// The connections of the test, and what is needed to judge them.
+#[derive(Clone, Copy)]
+pub(super) struct Clients<'a> {
+    pub(super) connections: &'a [Tracked],
+    /// For each node.
+    pub(super) framings: &'a [Framing],
+    pub(super) failed_at: Instant,
+}
+
+/// A request, and where it leads.
+pub(super) struct Unanswered {
+    pub(super) node: usize,
+    pub(super) port: u16,
+    pub(super) waited: Option<Duration>,
+    pub(super) followed: Followed,
+}
+
+impl Clients<'_> {
+    /// The last request on a connection to a node.
+    pub(super) fn last_request(self, connection: &Tracked, node: usize) -> Option<Seen> {
+        match self.framings[node] {
+            Framing::Http2 => connection.framed,
+            Framing::Plain => connection.plain,
+            Framing::Unknown => [connection.framed?, connection.plain?].into_iter().min_by_key(|it| it.request.status),
+        }
+    }
+
+    /// The newest request first. If the test's connections show none, those that only a server shows: the client may be
+    /// another process, or have given up before it was watched.
+    pub(super) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
+        let nodes = chains.graph.nodes;
+        let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
+            .filter_map(|connection| {
+                let node = server(nodes.iter().map(|node| node.sockets), connection.endpoint)?;
+                let seen = self.last_request(connection, node)?;
+                (seen.may_explain(self.failed_at) && seen.age() >= YOUNGEST).then_some((
+                    connection.endpoint,
+                    node,
+                    seen,
+                ))
+            })
+            .collect();
+        seen.sort_by_key(|(.., seen)| std::cmp::Reverse(seen.request.sent_at));
+        let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
+            let edge = chains.graph.across(own, None);
+            let is_sure = seen.request.status == Status::Unanswered || edge.is_some_and(|edge| is_busy(chains, edge));
+            let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
+            let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
+            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })
+        });
+        let of_test: Vec<_> = of_test.collect();
+        if of_test.is_empty() { self.neglected(chains) } else { of_test }
+    }
+
+    fn neglected(self, chains: &Chains<'_>) -> Vec<Unanswered> {
+        let (graph, mut all) = (chains.graph, Vec::new());
+        for (node, state) in graph.nodes.iter().enumerate() {
+            for socket in state.sockets.open.values().chain(&state.sockets.unaccepted) {
+                let client = socket.endpoint.other();
+                let own = self.connections.iter().rfind(|it| it.endpoint == client);
+                let last = own.and_then(|own| self.last_request(own, node));
+                let may_wait = own.map_or(socket.is_hung_up && graph.socket(client).is_none(), |_| {
+                    last.is_some_and(|last| {
+                        last.request.status != Status::Answered || self.framings[node] == Framing::Http2
+                    })
+                });
+                let is_served = may_wait && state.sockets.listener(socket.endpoint.local).is_some();
+                let edge = graph.across(client, None).filter(|_| is_served && all.len() < FOLLOWED);
+                if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
+                    let followed = chains.behind_edge(edge);
+                    // A server that only writes to a subscriber looks like this, too.
+                    let is_idle = |state| matches!(state, State::Waits(Some(kind)) if kind.is_idle());
+                    let is_handler = followed.actors.first().is_some_and(|id| graph.actor(*id).is_handler);
+                    let owes = followed
+                        .chain
+                        .parties
+                        .first()
+                        .is_some_and(|party| party.state != State::Moves && !is_idle(party.state));
+                    if owes || is_handler || followed.actors.len() > 1 || socket.has_unread_data {
+                        all.push(Unanswered { node, port: socket.endpoint.local.port(), waited: None, followed });
+                    }
+                }
+            }
+        }
+        all
+    }
+}
+
+/// Whether the node at the other end of a connection does something else than to wait for the next request on it.
+fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
+    let holders = chains.graph.holders(edge.key);
+    let has_users = holders.iter().any(|it| !chains.graph.actor(it.id).frames.is_empty());
+    edge.link == Link::Listener
+        || holders.iter().any(|it| chains.graph.actor(it.id).is_handler)
+        || has_users && !holders.iter().any(|it| it.is_reader)
+}
+
+/// The position of the node that a connection of the test leads to. The node may have closed its end.
+pub(super) fn server<'a>(nodes: impl Iterator<Item = &'a Sockets> + Clone, own: Endpoint) -> Option<usize> {
+    let mut listeners = nodes.clone().enumerate().filter(|(_, sockets)| sockets.listener(own.remote).is_some());
+    match (listeners.next(), listeners.next()) {
+        (Some((only, _)), None) => Some(only),
+        (None, _) => None,
+        // The nodes of a network may all listen on one port.
+        _ => nodes.into_iter().position(|sockets| sockets.serves(own.other())),
+    }
+}
