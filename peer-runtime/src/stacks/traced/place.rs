@@ -42,13 +42,18 @@ pub(super) fn path(frames: &[StackFrame]) -> Option<String> {
 }
 
 /// `Type::method`, or the function without its path.
-pub(super) fn short_name(function: &str) -> String {
-    let function = function.split("::{").next().unwrap_or_default();
+pub(super) fn short_name<'a>(function: &'a str) -> String {
+    // Generic arguments may have closures, too: `block_on<kv::main::{async_block_env#0}>`.
+    let before = |function: &'a str, mark| {
+        let is_open = |text: &str| text.matches('<').count() + text.matches("->").count() > text.matches('>').count();
+        function.match_indices(mark).map(|(at, _)| &function[..at]).find(|text| !is_open(text))
+    };
+    let function = before(function, "::{").unwrap_or(function);
     // The mangling `v0` has the generic arguments: `sleep::<u8>`.
-    let function = function.split("::<").next().filter(|_| function.ends_with('>')).unwrap_or(function);
+    let function = before(function, "::<").filter(|_| function.ends_with('>')).unwrap_or(function);
     let mut depth = 0_u32;
     let at = function.char_indices().rev().find(|(at, c)| {
-        depth += u32::from(*c == '>');
+        depth += u32::from(*c == '>' && !function[..*at].ends_with('-'));
         depth = depth.saturating_sub(u32::from(*c == '<'));
         depth == 0 && function[..*at].ends_with("::")
     });
@@ -79,6 +84,13 @@ mod tests {
         assert_eq!(short("<std::process::Child>::wait"), "Child::wait");
         assert_eq!(short("<std::net::TcpStream as std::io::Read>::read"), "TcpStream::read");
         assert_eq!([short("std::thread::functions::park"), short("poll<kv::Row>")], ["park", "poll"]);
+        for function in [
+            "block_on<depot::catalog::{async_block_env#0}>",
+            "block_on<depot::catalog::refresh::{closure_env#0}, fn() -> u8>",
+            "futures_executor::local_pool::block_on::<depot::catalog::load::<u8>::{closure#0}>::{closure#1}",
+        ] {
+            assert_eq!(short(function), "block_on", "{function}");
+        }
     }
 
     #[test]

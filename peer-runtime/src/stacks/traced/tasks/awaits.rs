@@ -14,12 +14,19 @@ pub(super) fn function(types: &mut Types, future: &Type) -> String {
     // The debug information has `{impl#3}` in place of the type, which `self` has.
     let arguments = future.members.first().filter(|_| future.is_async()).map(|start| types.get(start.of));
     let owner = arguments.and_then(|it| it.member("self")).map(|it| types.get(it.of).name);
-    let owner = owner.and_then(|name| name.split('<').next()?.rsplit("::").next());
+    let owner = owner.and_then(type_of_method);
     let part = |part| match part {
         part if str::starts_with(part, "{impl#") => owner,
         part => Some(part).filter(|part| !part.starts_with('{')),
     };
     future.path.split("::").filter_map(part).collect::<Vec<_>>().join("::")
+}
+
+/// The type that a method belongs to, without its path, from the type of its `self`.
+fn type_of_method(receiver: &str) -> Option<&str> {
+    let mut names =
+        receiver.split('<').filter_map(|part| part.split([',', '>']).next()?.rsplit([':', '&', ' ']).next());
+    names.find(|name| !["Arc", "Rc", "Box", "Pin"].contains(name))
 }
 
 /// The frame of a future in one of its states. If the `await` is in a library's macro, also the name of that macro.
@@ -42,4 +49,22 @@ pub(super) fn frame(
     let found = (1..).zip(source.lines()).filter(|(line, text)| body.contains(line) && is_use(text)).nth(earlier);
     let line = found.map_or(*start, |(line, _)| line);
     Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_method_belongs_to_the_type_behind_its_pointer() {
+        for receiver in [
+            "Pool",
+            "&mut depot::Pool<depot::Row>",
+            "&alloc::sync::Arc<depot::Pool, alloc::alloc::Global>",
+            "Pin<alloc::boxed::Box<depot::Pool<u8>, alloc::alloc::Global>>",
+            "Pin<&mut depot::Pool>",
+        ] {
+            assert_eq!(type_of_method(receiver), Some("Pool"), "{receiver}");
+        }
+    }
 }
