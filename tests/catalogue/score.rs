@@ -30,7 +30,7 @@ impl Way {
         Self { has_line: false, ..self }
     }
 
-    /// The standard library gives the user's threads no stack for a signal handler, in a node without a `main`.
+    /// A way whose report does not say all of it.
     const fn missed(self) -> Self {
         Self { is_caught: false, ..self }
     }
@@ -58,7 +58,7 @@ const WAYS: &[Way] = &[
     way("crashes::sigsegv_in_thread", 2, "SIGSEGV"),
     way("crashes::sigill", 2, "SIGILL"),
     way("crashes::stack_overflow_in_fn", 2, "overflowed its stack"),
-    way("crashes::stack_overflow_in_thread", 2, "overflowed its stack").missed(),
+    way("crashes::stack_overflow_in_thread", 2, "overflowed its stack"),
     way("crashes::allocation_failure", 2, "memory allocation of"),
     way("crashes::exit_3", 2, "exit status 3: the license has expired"),
     way("crashes::exit_unseen", 2, "exit status 3: the license has expired"),

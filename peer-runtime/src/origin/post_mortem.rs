@@ -13,7 +13,7 @@ const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
 const CLOSED: &str = "the process ran on; a server that closes descriptors that it did not open, or calls `exec`, must start as a `program`";
 const UNHANDLED: &str =
-    "no crash handler ran, as after a stack overflow in a spawned thread; PEER_TRACE=1 shows the line";
+    "no crash handler ran, as after a stack overflow in a thread of a C library; PEER_TRACE=1 shows the line";
 
 /// Finds out what can be known about a peer that is gone. `is_watched` says that it would have announced a crash.
 pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {

@@ -24,6 +24,7 @@ mod ports;
 pub(crate) mod seccomp;
 mod short_path;
 mod signals;
+mod spawned_threads;
 mod tcp_owner;
 mod wakeups;
 
@@ -31,9 +32,7 @@ pub(crate) use clone::spawn;
 pub(crate) use crash::catch_crashes;
 #[cfg(stacks)]
 pub(crate) use crash::{CRASH_SIGNALS, has_exit_site};
-pub(crate) use crash::{
-    announce_crashes, crash_is_seen, expect_exit, has_unseen_crash, report_stack_overflow, watch_this_thread,
-};
+pub(crate) use crash::{announce_crashes, crash_is_seen, expect_exit, has_unseen_crash, watch_this_thread};
 pub(crate) use files::{
     OPEN_TO_ENTER, RECEIVE_PRIVATELY, input_of_origin, stderr_of_parent, terminal_variable, written_files,
 };
@@ -50,5 +49,6 @@ pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set
 pub(crate) use ports::{default_interface, ephemeral_ports, is_listed_for_udp, network_identity, reserved_ports};
 pub(crate) use short_path::ShortPath;
 pub(crate) use signals::{SignalFd, block_signals, close_from};
+pub(crate) use spawned_threads::report_stack_overflow;
 pub(crate) use tcp_owner::is_connected_to;
 pub(crate) use wakeups::{Arrivals, Wakeups, acknowledge};

@@ -70,7 +70,7 @@ fn install(count: usize) {
 }
 
 /// Reports stack overflows of the threads that call [`watch_this_thread`] from now on.
-pub(crate) fn report_stack_overflow() {
+pub(super) fn handle_stack_overflow() {
     INSTALLED.store(true, Ordering::Relaxed);
     install(2);
 }
