@@ -9,6 +9,7 @@ mod console;
 mod faults;
 mod hello;
 mod http;
+mod logs;
 mod messages;
 #[cfg(feature = "faults")]
 mod packets;
@@ -26,6 +27,7 @@ pub use console::console;
 pub use faults::{histories, schedules};
 pub use hello::hello;
 pub use http::http;
+pub use logs::logs;
 pub use messages::messages;
 #[cfg(feature = "faults")]
 pub use packets::packets;
@@ -50,6 +52,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     #[cfg(feature = "faults")]
     ("histories", histories),
     ("http", http),
+    ("logs", logs),
     ("messages", messages),
     #[cfg(feature = "faults")]
     ("packets", packets),

@@ -2,6 +2,9 @@
 //!
 //! No other module looks for words in a text, and this one is never given a text of this crate.
 
+pub(crate) mod backtrace;
+pub(crate) mod error_value;
+mod fields;
 pub(crate) mod last_words;
 pub(crate) mod log_lines;
 pub(crate) mod logged_panic;

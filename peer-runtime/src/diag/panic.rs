@@ -9,9 +9,10 @@ mod list;
 mod payload;
 mod remote;
 
+pub(crate) use super::foreign::backtrace::users_location;
 pub(crate) use super::foreign::logged_panic::logged;
 pub(crate) use super::foreign::printed_panic::printed_location;
-pub(crate) use frames::{Frames, users_location};
+pub(crate) use frames::Frames;
 pub(crate) use hook::last;
 pub(crate) use hook::{
     BACKTRACE_OF, PanicOutput, Record, backtrace, finish_printing, have_happened, is_caught, record_panics,

@@ -22,6 +22,7 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "console" => console(),
         "frames" => frames(),
         "hello" => hello(),
+        "logs" => super::logs::seeds(),
         "http" => super::http::seeds(),
         #[cfg(feature = "faults")]
         "histories" => super::faults::saved_histories(),

@@ -1,6 +1,56 @@
 //! Recognises the lines in which a server reports an error.
+//!
+//! The level of a line decides. Only a line without a level is judged by its words.
+
+mod formats;
+#[cfg(test)]
+mod tests;
+mod wording;
+
+use std::borrow::Cow;
+
+use self::formats::{Entry, Level};
+use super::logged_panic::logged;
+use crate::util::truncate;
+
+/// How many bytes of a line are read.
+const READ: usize = 4 << 10;
 
 /// Whether a line of output reports an error.
 pub(crate) fn is_error(line: &str) -> bool {
-    line.split(|c: char| !c.is_ascii_alphabetic()).take(32).any(|word| ["ERROR", "FATAL"].contains(&word))
+    reports_error(&Entry::of(&plain(line)))
+}
+
+/// The message of a line that reports an error, without its colours, its time and its level.
+///
+/// `None` also for the first line of a traceback, whose last line has the message, and for a Rust panic.
+pub(crate) fn error_message(line: &str) -> Option<String> {
+    let line = plain(line);
+    let entry = Some(Entry::of(&line)).filter(reports_error)?;
+    let has_own_message = !entry.message.starts_with(wording::TRACEBACK) && logged(&line, &[]).is_none();
+    has_own_message.then(|| match (entry.message.trim(), entry.error) {
+        ("", None) => line.trim().to_owned(),
+        (message, None) | ("", Some(message)) => message.to_owned(),
+        (message, Some(error)) => format!("{message}: {error}"),
+    })
+}
+
+/// A key that is equal for messages that differ only in words with a digit: times, addresses, ports and ids.
+pub(crate) fn pattern(message: &str) -> String {
+    let words = message.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
+    words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>().join(" ")
+}
+
+fn reports_error(entry: &Entry<'_>) -> bool {
+    match entry.level {
+        Some(Level::Error) => true,
+        Some(Level::Warning) => std::iter::once(entry.message).chain(entry.error).any(wording::is_shortage),
+        Some(Level::Info) => false,
+        None => wording::is_error(entry.message),
+    }
+}
+
+fn plain(line: &str) -> Cow<'_, str> {
+    let line = truncate::start(line, READ);
+    if line.contains('\x1b') { anstream::adapter::strip_str(line).to_string().into() } else { line.into() }
 }

@@ -1,5 +1,7 @@
 //! Recognises a panic in a line that a program's own panic hook has logged.
 
+use super::fields::{field, quoted};
+
 /// The location and the message of the panic in a line without colors. `next` are the lines after it.
 pub(crate) fn logged<'a>(line: &'a str, next: &[&'a str]) -> Option<(String, &'a str)> {
     if let Some(file) = field(line, "panic.file") {
@@ -31,18 +33,6 @@ fn location(text: &str) -> Option<(&str, &str, &str)> {
     let numbers = after.split(|c: char| !c.is_ascii_digit() && c != ':').next()?.trim_end_matches(':');
     let (start, end) = (before.rfind(' ').map_or(0, |space| space + 1), text.len() - after.len() + numbers.len());
     Some((&text[..start], &text[start..end], &text[end..]))
-}
-
-/// The value in `name=value`, `name="value"` or `"name":"value"`.
-fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
-    let rest = line.split_once(name)?.1;
-    let value = rest.strip_prefix('=').or_else(|| rest.strip_prefix("\":"))?;
-    value.strip_prefix('"').map(quoted).or_else(|| value.split([' ', ',', '}']).next())
-}
-
-/// The text before the closing quote.
-fn quoted(text: &str) -> &str {
-    text.match_indices('"').map(|(at, _)| &text[..at]).find(|before| !before.ends_with('\\')).unwrap_or(text)
 }
 
 #[cfg(test)]

@@ -1,0 +1,6 @@
+//! Fuzzes the readers of log lines, last words and error values.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    peer_runtime::fuzz::logs(input);
+});

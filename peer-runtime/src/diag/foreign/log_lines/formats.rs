@@ -1,0 +1,184 @@
+//! Finds the level and the message of a line in the common log formats.
+
+use crate::diag::foreign::fields::field;
+
+/// How many words may precede the level.
+const HEADER: usize = 10;
+
+const LEVEL_FIELDS: [&str; 8] = ["level", "lvl", "severity", "levelname", "log.level", "@level", "error_severity", "s"];
+const MESSAGE_FIELDS: [&str; 4] = ["message", "msg", "@message", "event"];
+const ERROR_FIELDS: [&str; 2] = ["error", "err"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Level {
+    Error,
+    Warning,
+    /// Any lower level.
+    Info,
+}
+
+impl Level {
+    fn named(name: &str) -> Option<Self> {
+        let mut upper = [0; "INFORMATION".len()];
+        let upper = upper.get_mut(..name.len())?;
+        upper.copy_from_slice(name.as_bytes());
+        upper.make_ascii_uppercase();
+        match &*upper {
+            b"ERROR" | b"ERRO" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC" | b"DPANIC" | b"SEVERE"
+            | b"CRITICAL" | b"CRIT" | b"ALERT" | b"EMERG" => Some(Self::Error),
+            // PostgreSQL reports a failed `accept` at the level `LOG`.
+            b"WARNING" | b"WARN" | b"WRN" | b"LOG" => Some(Self::Warning),
+            b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU" | b"DBG" | b"TRACE"
+            | b"TRC" | b"FINE" | b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT" | b"QUERY" => Some(Self::Info),
+            _ => None,
+        }
+    }
+
+    fn of_letter(letter: &str) -> Option<Self> {
+        match letter {
+            "E" | "F" | "C" => Some(Self::Error),
+            "W" => Some(Self::Warning),
+            "I" | "N" | "D" => Some(Self::Info),
+            _ => None,
+        }
+    }
+
+    /// Reads the value of a field: a name, a letter, or a number of pino or bunyan.
+    fn of_value(value: &str) -> Option<Self> {
+        match value {
+            "50" | "60" => Some(Self::Error),
+            "40" => Some(Self::Warning),
+            "10" | "20" | "30" => Some(Self::Info),
+            name => Self::named(name).or_else(|| Self::of_letter(name)),
+        }
+    }
+
+    /// Reads a word such as `ERROR`, `[error]`, `error:` or `ERROR:root:no`. Also returns the end of the level in it.
+    fn of_word(word: &str, is_column: bool) -> Option<(Self, usize)> {
+        let bare = word.trim_start_matches(['[', '<', '(', '=', '|']);
+        let (name, after) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
+        let level = Self::named(name)?;
+        let is_delimited = if name.bytes().all(|byte| byte.is_ascii_uppercase()) {
+            after.is_empty() || after.starts_with([':', ']', '>', ')', '|', '['])
+        } else {
+            after == ":" || after.starts_with([']', '>']) || after.is_empty() && is_column
+        };
+        is_delimited.then_some((level, word.len() - after.len()))
+    }
+}
+
+/// The parts of a line without colours.
+#[derive(Debug)]
+pub(super) struct Entry<'a> {
+    pub(super) level: Option<Level>,
+    pub(super) message: &'a str,
+    /// The field of a structured line that has the text of its error.
+    pub(super) error: Option<&'a str>,
+}
+
+impl<'a> Entry<'a> {
+    pub(super) fn of(line: &'a str) -> Self {
+        if line.starts_with("{\"") || line.starts_with("{ \"") {
+            let level = LEVEL_FIELDS.iter().find_map(|name| Level::of_value(field(line, name)?));
+            return Self::structured(line, level.unwrap_or(Level::Info));
+        }
+        Self::of_glog(line).or_else(|| Self::of_redis(line)).unwrap_or_else(|| Self::of_text(line))
+    }
+
+    fn new(level: Option<Level>, message: &'a str) -> Self {
+        Self { level, message, error: None }
+    }
+
+    /// JSON or logfmt.
+    fn structured(line: &'a str, level: Level) -> Self {
+        let first = |names: &[&str]| names.iter().find_map(|name| field(line, name).filter(|it| !it.starts_with('{')));
+        match level {
+            Level::Info => Self::new(Some(level), line),
+            _ => Self {
+                level: Some(level),
+                message: first(&MESSAGE_FIELDS).unwrap_or(line),
+                error: first(&ERROR_FIELDS),
+            },
+        }
+    }
+
+    /// `E1226 13:20:20.123456  4711 raft.cc:7] no quorum`
+    fn of_glog(line: &'a str) -> Option<Self> {
+        let (letter, rest) = line.split_at_checked(1)?;
+        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+        let level = matches!(digits, 4 | 8).then(|| Level::of_letter(letter))??;
+        Some(Self::new(Some(level), rest.split_once("] ")?.1))
+    }
+
+    /// `4711:M 26 Dec 2026 13:20:20.123 # no quorum`. Redis marks errors, warnings and some news alike with `#`.
+    fn of_redis(line: &'a str) -> Option<Self> {
+        let digits = line.bytes().take_while(u8::is_ascii_digit).count();
+        let [b':', b'M' | b'S' | b'C' | b'X', b' ', ..] = line.as_bytes()[digits..] else { return None };
+        match line.splitn(6, ' ').nth(5)?.split_once(' ')? {
+            ("#", message) => Some(Self::new(None, message)),
+            ("." | "-" | "*", message) => Some(Self::new(Some(Level::Info), message)),
+            _ => None,
+        }
+    }
+
+    /// A level among the first words, after a time, a process id or the name of a logger.
+    fn of_text(line: &'a str) -> Self {
+        // An indented line continues another one, as the source lines of a traceback do. tracing pads its levels.
+        if line.starts_with([' ', '\t'])
+            && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
+        {
+            return Self::new(Some(Level::Info), line);
+        }
+        let (mut rest, mut message) = (line.trim_start(), line);
+        let (mut has_prefix, mut has_name) = (false, false);
+        for _ in 0..HEADER {
+            let (word, after) = rest.split_at(rest.bytes().take_while(|byte| !matches!(byte, b' ' | b'\t')).count());
+            if let Some((name, value)) = word.split_once('=')
+                && LEVEL_FIELDS[..3].contains(&name)
+                && let Some(level) = Level::of_value(value.trim_matches('"'))
+            {
+                return Self::structured(line, level);
+            }
+            // etcd before 3.5 writes `E | etcdmain: no quorum`.
+            if let (Some(level), Some(message)) = (Level::of_letter(word), after.strip_prefix(" | ")) {
+                return Self::new(Some(level), message);
+            }
+            if let Some((level, end)) = Level::of_word(word, after.starts_with('\t')) {
+                let (header, message) = line.split_at(line.len() - rest.len() + end);
+                return Self::new(Some(level), after_header(header, message));
+            }
+            if word.bytes().any(|byte| byte.is_ascii_digit()) {
+                has_prefix = true;
+                if message.trim_start().len() == rest.len() && is_stamp(word) {
+                    message = after.trim_start();
+                }
+            } else if !is_label(word, has_prefix || after.trim_start().starts_with(|c: char| c.is_ascii_digit()))
+                && (!has_prefix || std::mem::replace(&mut has_name, true))
+            {
+                // A sentence has begun.
+                break;
+            }
+            rest = after.trim_start();
+        }
+        Self::new(None, message)
+    }
+}
+
+/// Whether a word belongs to a header: `[main]`, `kv:`, `app=kv`, `-`, or a month or a time zone.
+fn is_label(word: &str, is_beside_number: bool) -> bool {
+    let is_abbreviation =
+        is_beside_number && word.len() <= "CEST".len() && word.starts_with(|c: char| c.is_ascii_uppercase());
+    is_abbreviation || word.starts_with(['[', '-', '|']) || word.ends_with([']', ':']) || word.contains('=')
+}
+
+/// Whether a word is a date or a time.
+fn is_stamp(word: &str) -> bool {
+    word.contains([':', '-', '/']) && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
+}
+
+/// The text after a level, without what closes the `header` that ends with that level.
+fn after_header<'a>(header: &str, text: &'a str) -> &'a str {
+    let is_open = header.rfind('[') > header.rfind(']');
+    let text = text.split_once(']').filter(|_| is_open).map_or(text, |(_, text)| text);
+    text.trim_start_matches([' ', '\t', ':', '>', ')', '|', '-'])
+}

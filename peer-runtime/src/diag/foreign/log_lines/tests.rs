@@ -1,0 +1,130 @@
+//! Lines in the formats of common loggers and programs.
+
+use super::*;
+
+/// Each line with its message.
+const ERRORS: &[(&str, &str)] = &[
+    // tracing and env_logger
+    ("2026-12-26T13:20:20.123456Z ERROR kv::net: no quorum", "kv::net: no quorum"),
+    (
+        "\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m \x1b[2mkv\x1b[0m\x1b[2m:\x1b[0m no quorum",
+        "kv: no quorum",
+    ),
+    ("[2026-12-26T13:20:20Z \x1b[1m\x1b[31mERROR\x1b[0m kv::net] no quorum", "no quorum"),
+    ("ERROR no INFO from [::1]:7000", "no INFO from [::1]:7000"),
+    (" WARN kv: accept: Too many open files (os error 24)", "kv: accept: Too many open files (os error 24)"),
+    // JSON and logfmt
+    (r#"{"timestamp":"13:20","level":"ERROR","fields":{"message":"no quorum"},"target":"kv"}"#, "no quorum"),
+    (r#"{"msg": "bad \"level\": 7", "severity": "error"}"#, r#"bad \"level\": 7"#),
+    (r#"{"level":50,"time":1798291913000,"msg":"no quorum"}"#, "no quorum"),
+    (r#"time="2026-12-26 13:20:20" level=error msg="no quorum" err=EOF"#, "no quorum: EOF"),
+    // glog, zap and nginx
+    ("E1226 13:20:20.123456    4711 raft.cc:7] no quorum", "no quorum"),
+    ("2026-12-26T13:20:20.123Z\terror\tno quorum", "no quorum"),
+    ("2026/12/26 13:20:20 [emerg] 7#7: bind() failed", "7#7: bind() failed"),
+    // PostgreSQL
+    (
+        r#"2026-12-26 13:31:59.611 UTC [704] FATAL:  database "nodb" does not exist"#,
+        r#"database "nodb" does not exist"#,
+    ),
+    ("2026-12-26 13:31:59.579 CEST [696] me@kv ERROR:  deadlock detected", "deadlock detected"),
+    (
+        "2026-12-26 13:31:59.579 UTC [590] LOG:  could not fork: Cannot allocate memory",
+        "could not fork: Cannot allocate memory",
+    ),
+    // Redis
+    (
+        "32606:S 26 Dec 2026 13:31:49.572 # Error condition on socket for SYNC: Connection refused",
+        "Error condition on socket for SYNC: Connection refused",
+    ),
+    (
+        "32729:M 26 Dec 2026 13:31:51.432 # Failed listening on port 40165 (TCP), aborting.",
+        "Failed listening on port 40165 (TCP), aborting.",
+    ),
+    // etcd
+    (
+        r#"{"level":"fatal","ts":"2026-12-26T13:31:51.492Z","caller":"etcdmain/etcd.go:271","msg":"discovery failed","error":"bind: address already in use"}"#,
+        "discovery failed: bind: address already in use",
+    ),
+    ("2026-12-26 13:31:51.531990 C | etcdmain: no quorum", "etcdmain: no quorum"),
+    // Python
+    ("ERROR:root:no quorum", "root:no quorum"),
+    ("2026-12-26 13:20:20,123 - server - CRITICAL - no quorum", "no quorum"),
+    ("KeyError: 'rows'", "KeyError: 'rows'"),
+    // Java
+    ("13:20:20.123 [main] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
+    ("SEVERE: no quorum", "no quorum"),
+    ("Error: Could not find or load main class Nope", "Could not find or load main class Nope"),
+    ("Caused by: java.lang.ClassNotFoundException: Nope", "Caused by: java.lang.ClassNotFoundException: Nope"),
+    (r#"Exception in thread "main" java.io.EOFException"#, r#"Exception in thread "main" java.io.EOFException"#),
+    // Go
+    ("panic: runtime error: index out of range [5]", "runtime error: index out of range [5]"),
+    ("fatal error: concurrent map writes", "fatal error: concurrent map writes"),
+    ("2026/12/26 13:20:20 accept tcp [::]:80: too many open files", "accept tcp [::]:80: too many open files"),
+    // No logger
+    ("error: no such option", "no such option"),
+    ("kv: error: no such option", "no such option"),
+    ("accept failed: Too many open files (os error 24)", "accept failed: Too many open files (os error 24)"),
+    ("replication failed: no quorum", "replication failed: no quorum"),
+    ("ERROR", "ERROR"),
+];
+
+const OTHERS: &[&str] = &[
+    "",
+    "0 errors",
+    "no ERROR so far",
+    "No ERROR so far",
+    "error rate is 0.0",
+    "compacted 7 segments, failed: 0, last error: none",
+    "test result: ok. 3 passed; 0 failed; 0 ignored",
+    "ErrorCount: 0",
+    "2026-12-26T13:20:20.123456Z  INFO kv: retry after ERROR: Connection refused (os error 111)",
+    "\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[32m INFO\x1b[0m kv: failed to find a snapshot",
+    "[2026-12-26T13:20:20Z DEBUG kv] error: too many open files",
+    " WARN kv: failed to reach 127.0.0.1:7001",
+    r#"{"level":"info","msg":"ERROR: no quorum","error":"EOF"}"#,
+    r#"{"msg":"the \"level\":\"error\" is off","level":"debug"}"#,
+    r#"{"result":"error: none of these"}"#,
+    r#"level=info msg="request failed: no quorum" log_level=error"#,
+    "I1226 13:20:20.123456    4711 raft.cc:7] ERROR is the level",
+    "2026-12-26 13:31:59.579 UTC [696] STATEMENT:  select error: from nope",
+    r#"2026-12-26 13:32:01.530 UTC [590] LOG:  background worker "launcher" (PID 597) exited with exit code 1"#,
+    r#"initdb: warning: enabling "trust" authentication for local connections"#,
+    "32606:S 26 Dec 2026 13:31:49.570 # Server initialized",
+    "32606:S 26 Dec 2026 13:31:49.570 # WARNING Memory overcommit must be enabled! Without it, a background save or replication may fail under low memory condition.",
+    "32606:S 26 Dec 2026 13:31:49.570 * Partial resynchronization failed: no cached master",
+    r#"{"level":"warn","ts":"2026-12-26T13:31:49.633Z","caller":"auth/store.go:1380","msg":"simple token is not cryptographically signed"}"#,
+    "2026-12-26 13:31:51.531690 I | etcdmain: failed to detect default host",
+    "WARNING:root:error rate is high",
+    r#"    raise OSError("write failed: no quorum")"#,
+    "    error: Box<dyn Error>,",
+    "\tat org.kv.ErrorHandler.run(ErrorHandler.java:7)",
+];
+
+#[test]
+fn errors_are_recognised_with_their_messages() {
+    for (line, message) in ERRORS {
+        assert_eq!((is_error(line), error_message(line).as_deref()), (true, Some(*message)), "{line}");
+    }
+}
+
+#[test]
+fn a_line_that_only_mentions_an_error_is_none() {
+    for line in OTHERS {
+        assert_eq!((is_error(line), error_message(line)), (false, None), "{line}");
+    }
+}
+
+#[test]
+fn the_first_line_of_a_traceback_or_a_panic_has_no_message() {
+    for line in ["Traceback (most recent call last):", "thread 'kv' (7) panicked at src/kv.rs:3:5:"] {
+        assert_eq!((is_error(line), error_message(line)), (true, None), "{line}");
+    }
+}
+
+#[test]
+fn times_ports_and_ids_do_not_change_the_pattern() {
+    let lost = pattern("lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d");
+    assert_eq!(lost, pattern("lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef"));
+    assert_ne!(lost, pattern("found 127.0.0.1:7001 after 1.5s, request 7"));
+}

@@ -1,0 +1,73 @@
+//! Recognises an error by the words of a message that has no level.
+
+/// Begins a traceback of Python.
+pub(super) const TRACEBACK: &str = "Traceback (most recent call last)";
+
+/// What the system says when a resource is used up, in lower case.
+const SHORTAGES: [&str; 5] =
+    ["too many open files", "no space left on device", "cannot allocate memory", "out of memory", "quota exceeded"];
+
+/// Other errors of the system, as `perror` and Go print them after a colon.
+const SYSTEM_ERRORS: [&str; 10] = [
+    "connection refused",
+    "connection reset by peer",
+    "connection timed out",
+    "broken pipe",
+    "address already in use",
+    "permission denied",
+    "no such file or directory",
+    "input/output error",
+    "read-only file system",
+    "no route to host",
+];
+
+const BEGINNINGS: [&str; 10] = [
+    "exception in thread ",
+    "fatal error",
+    "error while ",
+    "error in ",
+    "error[",
+    "could not ",
+    "cannot ",
+    "can't ",
+    "unable to ",
+    "segmentation fault",
+];
+
+const PHRASES: [&str; 6] = ["(os error ", "os { code: ", "[errno ", "failed to ", " failed with ", " panicked at "];
+
+/// These report an error, unless one of [`NOTHING`] follows.
+const LABELS: [&str; 2] = [" failed: ", " error: "];
+const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
+
+pub(super) fn is_shortage(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    SHORTAGES.iter().any(|words| message.contains(words))
+}
+
+pub(super) fn is_error(message: &str) -> bool {
+    if message.starts_with(TRACEBACK) || is_exception(message) {
+        return true;
+    }
+    let message = message.to_ascii_lowercase();
+    let has_value = |label: &&str| {
+        let value = message.split_once(label).and_then(|(_, rest)| rest.split([' ', ',', ';', ')']).next());
+        value.is_some_and(|value| !NOTHING.contains(&value))
+    };
+    let is_of_system = |part: &str| SHORTAGES.iter().chain(&SYSTEM_ERRORS).any(|words| part.starts_with(words));
+    let is_activity = |rest: &str| rest.split(' ').next().is_some_and(|word| word.ends_with("ing"));
+    BEGINNINGS.iter().any(|words| message.starts_with(words))
+        || ["error ", "failed "].iter().filter_map(|word| message.strip_prefix(word)).any(is_activity)
+        || PHRASES.iter().any(|words| message.contains(words))
+        || LABELS.iter().any(has_value)
+        || message.split(": ").skip(1).any(is_of_system)
+}
+
+/// Whether it begins with the class of an exception: `KeyError: 7`, or `java.io.EOFException`.
+fn is_exception(message: &str) -> bool {
+    let message = message.strip_prefix("Caused by: ").unwrap_or(message);
+    let (class, rest) = message.split_at(message.find([':', ' ']).unwrap_or(message.len()));
+    (rest.is_empty() || rest.starts_with(": "))
+        && (class.ends_with("Error") || class.ends_with("Exception"))
+        && class.chars().all(|c| c.is_ascii_alphanumeric() || "._$".contains(c))
+}

@@ -1,0 +1,42 @@
+//! The readers of foreign text: log lines, the last words of a process, and error values.
+
+use crate::diag::foreign::error_value::ErrorValue;
+use crate::diag::foreign::last_words::{LastWords, is_about_to_abort};
+use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
+use crate::diag::reason::Reason;
+
+/// Only an error line has a message, which is not empty. A number does not change the pattern of a message.
+pub fn logs(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input);
+    let lines: Vec<&str> = text.lines().collect();
+    for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
+        assert!(LastWords::find(&lines, &reason).is_none_or(|words| !words.to_string().contains('\n')));
+    }
+    assert!(!is_about_to_abort(&text) || lines.len() > 1);
+    let value = ErrorValue::of_result(input);
+    assert!(value.as_ref().is_none_or(|value| !value.is_in("") && !value.to_string().is_empty()));
+    let has_message = |line: &&&str| {
+        let Some(message) = error_message(line) else { return false };
+        assert!(is_error(line) && !message.is_empty(), "{line:?}");
+        assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
+        true
+    };
+    lines.iter().filter(has_message).count() > 0 || value.is_some()
+}
+
+#[cfg(test)]
+pub(super) fn seeds() -> Vec<Vec<u8>> {
+    SEEDS.map(Vec::from).into()
+}
+
+#[cfg(test)]
+const SEEDS: [&[u8]; 8] = [
+    b"\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m kv: no quorum\n[2026-12-26T13:20:20Z ERROR kv] no leader",
+    br#"{"level":"warn","msg":"cannot \"accept\"","error":"too many open files"}"#,
+    br#"time=2026-12-26T13:20:20Z level=error msg="no quorum" err=EOF"#,
+    b"E1226 13:20:20.123456 4711 raft.cc:7] no quorum\n7:M 26 Dec 2026 13:20:20.123 # accept: Too many open files",
+    b"Traceback (most recent call last):\n  File \"kv.py\", line 1\nKeyError: 7\nCaused by: java.io.EOFException",
+    b"13:20:20 accept failed: Too many open files (os error 24)\nerror: no such option\nTry --help",
+    b"thread 'main' panicked at src/kv.rs:3:5:\npanic in a destructor during cleanup\n",
+    b"\x81\xa3Err\x81\xa8NotFound\x81\xa4path\x92\xa7rows.db\x07",
+];
