@@ -50,6 +50,7 @@ mod readiness;
 mod release;
 mod resolve;
 mod restart;
+pub(crate) mod returned_error;
 mod send;
 mod spool;
 mod state_machine;

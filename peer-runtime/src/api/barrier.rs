@@ -59,11 +59,14 @@ pub(crate) struct Broken {
     /// The node that went down, and what it wrote last.
     pub(crate) node: Option<String>,
     pub(crate) output: String,
+    /// The limit that has passed. It is not sent to nodes.
+    #[serde(skip)]
+    pub(crate) waited: Option<Duration>,
 }
 
 impl Broken {
     pub(crate) fn new(why: Break, text: impl Into<String>) -> Self {
-        Self { why, text: text.into(), hint: None, node: None, output: String::new() }
+        Self { why, text: text.into(), hint: None, node: None, output: String::new(), waited: None }
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -71,8 +74,8 @@ impl Broken {
     }
 
     fn error(self, name: &str) -> Error {
-        let Self { why, text, hint, node, output } = self;
-        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).output(output);
+        let Self { why, text, hint, node, output, waited } = self;
+        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).after(waited).output(output);
         if let Some(hint) = hint {
             error = error.hint(hint);
         }

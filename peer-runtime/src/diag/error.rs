@@ -42,11 +42,30 @@ pub struct Error(Box<Repr>);
 #[derive(Clone)]
 struct Repr {
     kind: ErrorKind,
-    operation: String,
+    operation: Operation,
     node: Option<String>,
     what: String,
+    /// The limit of a wait that has timed out.
+    waited: Option<Duration>,
+    /// Advises a longer limit. It precedes `hint`.
+    timeout_hint: Option<&'static str>,
     hint: Option<String>,
     output: Option<String>,
+}
+
+/// What has failed.
+#[derive(Clone)]
+pub(crate) enum Operation {
+    /// The start of a peer.
+    Start,
+    /// Any other operation, such as "call to `suite::sum`".
+    Named(String),
+}
+
+impl<T: Into<String>> From<T> for Operation {
+    fn from(name: T) -> Self {
+        Self::Named(name.into())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -88,9 +107,18 @@ pub(crate) enum Break {
 
 impl Error {
     /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what happened.
-    pub(crate) fn new(kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Self {
+    pub(crate) fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
         let (operation, what) = (operation.into(), what.into());
-        Self(Box::new(Repr { kind, operation, node: None, what, hint: None, output: None }))
+        Self(Box::new(Repr {
+            kind,
+            operation,
+            node: None,
+            what,
+            waited: None,
+            timeout_hint: None,
+            hint: None,
+            output: None,
+        }))
     }
 
     /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
@@ -100,17 +128,43 @@ impl Error {
 
     /// Creates the error of start options that cannot work. `what` says why.
     pub(crate) fn bad_option(what: String) -> Self {
-        Self::new(ErrorKind::BadOption, "starting a peer", what)
+        Self::new(ErrorKind::BadOption, Operation::Start, what)
     }
 
     /// Creates the error of a failed boot. `failure` becomes text when the error is displayed.
     pub(crate) fn boot_failed(failure: BootFailure) -> Self {
-        Self::new(ErrorKind::BootFailed(Box::new(failure)), "starting a peer", "")
+        Self::new(ErrorKind::BootFailed(Box::new(failure)), Operation::Start, "")
     }
 
     pub(crate) fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
         let what = format!("no {waited_for} within {}", timeouts::display(limit));
-        Self::new(ErrorKind::Timeout, operation, what)
+        Self::new(ErrorKind::Timeout, operation, what).after(Some(limit))
+    }
+
+    /// Records the limit of the wait that has timed out.
+    pub(crate) fn after(mut self, limit: Option<Duration>) -> Self {
+        self.0.waited = limit;
+        self
+    }
+
+    /// How long the operation has waited, if this error is its time-out.
+    pub(crate) fn waited(&self) -> Option<Duration> {
+        match &self.0.kind {
+            ErrorKind::BootFailed(failure) => failure.waited(),
+            _ => self.0.waited,
+        }
+    }
+
+    /// Adds the advice to set a longer limit.
+    pub(crate) fn timeout_hint(mut self, hint: &'static str) -> Self {
+        self.0.timeout_hint = Some(hint);
+        self
+    }
+
+    /// Removes the advice to set a longer limit, for a report that knows why the node does not answer.
+    pub(crate) fn without_timeout_hint(mut self) -> Self {
+        self.0.timeout_hint = None;
+        self
     }
 
     pub(crate) fn on(mut self, node: impl Into<String>) -> Self {
@@ -312,22 +366,23 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Repr { kind, operation, node, what, hint, output } = &*self.0;
+        let Repr { kind, operation, node, what, timeout_hint, hint, output, .. } = &*self.0;
         let (what, hint) = match kind {
             ErrorKind::BootFailed(failure) => (&failure.to_string(), &failure.hint()),
             ErrorKind::Panic(panic) => (&panic.to_string(), hint),
             ErrorKind::Raised(exception) => (&exception.to_string(), hint),
             _ => (what, hint),
         };
-        let operation = sanitize::text(operation);
-        match (node, operation.strip_suffix(" a peer")) {
-            (Some(node), Some(verb)) => write!(f, "{verb} peer `{node}`")?,
-            (Some(node), None) => write!(f, "{operation} on node `{node}`")?,
-            (None, _) => f.write_str(&operation)?,
+        match (operation, node) {
+            (Operation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
+            (Operation::Start, None) => f.write_str("starting a peer")?,
+            (Operation::Named(name), Some(node)) => write!(f, "{} on node `{node}`", sanitize::text(name))?,
+            (Operation::Named(name), None) => f.write_str(&sanitize::text(name))?,
         }
         write!(f, " failed: {}", sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  "))?;
-        if let Some(hint) = hint {
-            write!(f, "\n  help: {hint}")?;
+        let hints: Vec<&str> = timeout_hint.iter().copied().chain(hint.as_deref()).collect();
+        if !hints.is_empty() {
+            write!(f, "\n  help: {}", hints.join("\n"))?;
         }
         if let Some(output) = output {
             f.write_str("\n  last output of the node:")?;
@@ -347,3 +402,26 @@ impl fmt::Debug for Error {
 }
 
 impl std::error::Error for Error {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_start_names_its_node_as_the_peer() {
+        let text = |operation: Operation| Error::new(ErrorKind::Io, operation, "no").on("kv@host").to_string();
+        assert_eq!(text(Operation::Start), "starting peer `kv@host` failed: no");
+        assert_eq!(text("waiting for a peer".into()), "waiting for a peer on node `kv@host` failed: no");
+        assert_eq!(Error::bad_option("no".to_owned()).to_string(), "starting a peer failed: no");
+    }
+
+    #[test]
+    fn a_time_out_knows_its_limit_and_can_lose_its_hint() {
+        let error = Error::timeout("a call", Duration::from_secs(5), "reply").timeout_hint("wait longer");
+        assert_eq!([error.waited(), Error::bad_option(String::new()).waited()], [Some(Duration::from_secs(5)), None]);
+        assert_eq!(error.clone().without_timeout_hint().to_string(), "a call failed: no reply within 5s");
+        let error = error.hint("check the address");
+        assert!(error.to_string().ends_with("5s\n  help: wait longer\ncheck the address"));
+        assert!(error.without_timeout_hint().to_string().ends_with("5s\n  help: check the address"));
+    }
+}

@@ -33,7 +33,7 @@ use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::api::owner::PeerEvent;
 use crate::diag::caveat::{Caveat, Doubt};
-use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, SpawnProblem};
+use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, Operation, SpawnProblem};
 use crate::diag::reason::Reason;
 use crate::net;
 use crate::os;
@@ -133,7 +133,7 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) 
             let _ = early.send(begun);
             drop(starting);
         });
-        let ended = || Error::new(ErrorKind::Io, "starting a peer", "the I/O thread has finished");
+        let ended = || Error::new(ErrorKind::Io, Operation::Start, "the I/O thread has finished");
         let (mut unfinished, booted) = spawned.await.map_err(|_| ended())??;
         if let Some(booted) = booted {
             booted.await.map_err(|_| ended())??;
@@ -166,7 +166,7 @@ pub(super) async fn begin(
         connected = host::connect(name, options) => connected,
         // A host may take long to answer.
         () = launch_spec.owner.until_ended() => {
-            return Err(Error::new(ErrorKind::NoScope, "starting a peer", "its test or group ended").on(node));
+            return Err(Error::new(ErrorKind::NoScope, Operation::Start, "its test or group ended").on(node));
         }
     };
     let host = connected.map_err(|failure| host_failed(failure).on(&*node))?;
@@ -274,7 +274,7 @@ fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error>
 
 fn name_in_use(name: &str) -> Error {
     let what = format!("invalid option `name: \"{name}\"`: another node has this name");
-    Error::new(ErrorKind::NameInUse, "starting a peer", what)
+    Error::new(ErrorKind::NameInUse, Operation::Start, what)
         .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 

@@ -14,14 +14,19 @@ use super::address;
 use super::backtraces;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
+use super::returned_error::{ReceivedError, ToMessagePack};
 use crate::api::codec;
 use crate::api::owner::PeerEvent;
 use crate::api::verdict::Observation;
 use crate::diag::error::{Error, ErrorKind};
+use crate::protocol::registry;
 use crate::protocol::wire::message::Refusal;
 use crate::util::buffers;
 use crate::util::cargo;
 use crate::util::timeouts::{CALL, Deadline};
+
+const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
+const PAUSED: &str = "the node is paused; call `resume()`";
 
 /// A call: a `'static` future that sends the call at its first poll.
 ///
@@ -51,6 +56,7 @@ struct UntypedCall {
     peer: Arc<Incarnation>,
     function: Arc<str>,
     timeout: Duration,
+    to_message_pack: ToMessagePack,
     state: CallState,
 }
 
@@ -67,12 +73,13 @@ impl<R> Call<R> {
         function: impl Into<Arc<str>>,
         frame: Result<(u64, Vec<u8>), Error>,
         decode: fn(&[u8]) -> Result<R, String>,
+        to_message_pack: ToMessagePack,
     ) -> Self {
         let state = match frame {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
-        Self { call: UntypedCall { peer, function: function.into(), timeout: CALL, state }, decode }
+        Self { call: UntypedCall { peer, function: function.into(), timeout: CALL, to_message_pack, state }, decode }
     }
 
     /// Sets the time limit, from the first poll. It can be [`UNLIMITED`](crate::UNLIMITED).
@@ -145,10 +152,13 @@ impl UntypedCall {
                     Refusal::NotRun => ErrorKind::Io,
                     Refusal::Returned => ErrorKind::Returned,
                 };
+                if refusal == Refusal::Returned {
+                    self.peer.link.calls.returned_err(ReceivedError::refusal(&self.function, &text));
+                }
                 if refusal == Refusal::Undef {
                     let outdated =
                         cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
-                    let hint = undef_hint(&text);
+                    let hint = undef_hint(&self.function, &text);
                     self.error(kind, text + &outdated.unwrap_or_default()).hint(hint)
                 } else {
                     self.error(kind, text)
@@ -156,14 +166,13 @@ impl UntypedCall {
             }
             CallAnswer::TimedOut => {
                 let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.identity.node());
-                let hint = if self.peer.pause.is_paused() {
-                    "the node is paused; call `resume()`"
-                } else {
-                    "the function is still running in the node; set a longer limit with `.timeout(..)`"
-                };
-                let network = address::loopback_hint(&self.peer)
-                    .map(|network| format!("\nif it waits for another node: {network}"));
-                error.hint(format!("{hint}{}", network.unwrap_or_default())).output(self.peer.console.last_lines())
+                let is_paused = self.peer.pause.is_paused();
+                let error = if is_paused { error } else { error.timeout_hint(STILL_RUNNING) };
+                let network =
+                    address::loopback_hint(&self.peer).map(|it| format!("if it waits for another node: {it}"));
+                let hints: Vec<String> = is_paused.then(|| PAUSED.to_owned()).into_iter().chain(network).collect();
+                let error = if hints.is_empty() { error } else { error.hint(hints.join("\n")) };
+                error.output(self.peer.console.last_lines())
             }
             CallAnswer::Down(reason) => {
                 self.peer.observe(Observation::Error);
@@ -171,6 +180,10 @@ impl UntypedCall {
                 self.error(ErrorKind::NoConnection(Some(reason)), what)
             }
         })
+    }
+
+    fn returned_err(&self, result: &[u8]) {
+        self.peer.link.calls.returned_err(ReceivedError::result(&self.function, result, self.to_message_pack));
     }
 
     fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
@@ -188,7 +201,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
             let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
             let result = (self.decode)(&payload).map_err(undecoded)?;
             if codec::is_err::<R>(&payload) {
-                self.call.peer.link.calls.returned_err(&self.call.function);
+                self.call.returned_err(&payload);
             }
             buffers::recycle(payload);
             Ok(result)
@@ -211,11 +224,11 @@ impl<R> fmt::Debug for Call<R> {
     }
 }
 
-/// What to do if a node has no such function. `what` is its answer.
-fn undef_hint(what: &str) -> &'static str {
-    if what.contains("{{closure}}") {
+/// What to do if a node has no such function. `answer` is the text of its refusal.
+fn undef_hint(function: &str, answer: &str) -> &'static str {
+    if function.contains("{{closure}}") {
         "a node cannot run a closure: call a `#[remote]` function"
-    } else if what.contains("; similar: ") {
+    } else if registry::lists_similar(answer) {
         "correct the name of the module"
     } else {
         "put `#[remote]` on the function, and link its crate into the executable of the node: `use mydb as _;`"

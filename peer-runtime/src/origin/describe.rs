@@ -11,6 +11,7 @@ use super::erlang;
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use super::pending_calls::CallInFlight;
+use super::returned_error::{ReceivedError, ReturnedError};
 use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
 use crate::diag::node_id::NodeId;
@@ -31,8 +32,7 @@ pub(crate) struct Snapshot {
     at: Instant,
     paused: bool,
     calls: Vec<CallInFlight>,
-    /// The last function that returned an `Err`, and how long before.
-    last_err: Option<(Arc<str>, Duration)>,
+    last_err: Option<ReceivedError>,
     /// At which barriers it waited, and for how long.
     barriers: Vec<(String, Duration)>,
 }
@@ -111,6 +111,16 @@ impl Snapshot {
             if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
         let is_running = is_known && !self.paused && self.state() == PeerState::Running;
         is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
+    }
+
+    /// The id of its process, if that is on this machine and has not ended.
+    pub(crate) fn local_pid(&self) -> Option<u32> {
+        address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
+    }
+
+    /// The last error that one of its remote functions has returned, if anything in it can be recognised in a text.
+    pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
+        self.last_err.as_ref()?.decode()
     }
 
     /// Whether it is the peer `name`, and its process of the time `at` has crashed.
@@ -201,8 +211,9 @@ impl Snapshot {
             doing_for(function, *time) + more
         }));
         let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, *time)));
-        let last_err =
-            self.last_err.as_ref().map(|(function, time)| format!("`{function}`, {} ago", timeouts::tenths(*time)));
+        let last_err = self.last_err.as_ref().filter(|error| error.is_result()).map(|error| {
+            format!("`{}`, {} ago", error.function, timeouts::tenths(self.at.saturating_duration_since(error.at)))
+        });
         Description { calls, last_err, barriers, ..describe(&self.peer, &state, if paused { ", paused" } else { "" }) }
     }
 }

@@ -76,7 +76,7 @@ impl Peer {
         let _ = function;
         let current = self.current();
         let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
-        Call::new(current, shown, frame, codec::from_postcard)
+        Call::new(current, shown, frame, codec::from_postcard, F::to_message_pack)
     }
 
     /// Calls the function `name` of `module` on a node of any build, such as another executable. Mirrors the arguments
@@ -112,7 +112,7 @@ impl Peer {
             Encoding::Term => crate::term::decode,
             _ => codec::from_message_pack,
         };
-        Call::new(current, format!("{module}::{name}"), frame, decode)
+        Call::new(current, format!("{module}::{name}"), frame, decode, |result| Some(result.to_vec()))
     }
 
     /// Calls a function by module and name without waiting for its result, in a node of Erlang.

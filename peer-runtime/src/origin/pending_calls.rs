@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, oneshot};
 
+use super::returned_error::ReceivedError;
 use crate::diag::error::Exception;
 use crate::diag::panic::RemotePanic;
 use crate::diag::reason::Reason;
@@ -36,8 +37,8 @@ pub(super) struct PendingCalls {
     table: Mutex<CallTable>,
     /// Notified when a call has an earlier deadline than the one that `expire` waits for.
     earlier: Notify,
-    /// The last function that returned an `Err` as its result, and when.
-    last_err: Mutex<Option<(Arc<str>, Instant)>>,
+    /// The last error that a function has returned.
+    last_err: Mutex<Option<ReceivedError>>,
 }
 
 #[derive(Default)]
@@ -153,13 +154,12 @@ impl PendingCalls {
         pending.into_values().map(|pending| pending.answer(CallAnswer::Down(reason.clone()))).collect()
     }
 
-    pub(super) fn returned_err(&self, function: &Arc<str>) {
-        *self.last_err.lock() = Some((Arc::clone(function), Instant::now()));
+    pub(super) fn returned_err(&self, error: ReceivedError) {
+        *self.last_err.lock() = Some(error);
     }
 
-    /// The last function that returned an `Err` as its result, and how long ago.
-    pub(super) fn last_err(&self) -> Option<(Arc<str>, Duration)> {
-        self.last_err.lock().as_ref().map(|(function, at)| (Arc::clone(function), at.elapsed()))
+    pub(super) fn last_err(&self) -> Option<ReceivedError> {
+        self.last_err.lock().clone()
     }
 
     pub(super) async fn expire(&self) {

@@ -6,8 +6,11 @@ use crate::protocol::wire::message::{Function, Refusal};
 
 mod remote;
 
-pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
+pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall, read_returned};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
+
+/// Precedes the similar functions in the text of [`Refusal::Undef`]. Released nodes send this form, and nothing else.
+const SIMILAR: &str = "; similar: ";
 
 /// Every `#[remote]` function that is linked into this executable.
 #[cfg(not(test))]
@@ -139,5 +142,10 @@ fn similar(wanted: &Function<'_>) -> String {
         .filter(|(f, _)| f.name == *name)
         .map(|(f, _)| format!("`{}::{}`", f.module, f.name))
         .collect();
-    if others.is_empty() { String::new() } else { format!("; similar: {}", others.join(", ")) }
+    if others.is_empty() { String::new() } else { format!("{SIMILAR}{}", others.join(", ")) }
+}
+
+/// Whether the text of [`Refusal::Undef`] lists functions of the same name in other modules.
+pub(crate) fn lists_similar(text: &str) -> bool {
+    text.contains(SIMILAR)
 }

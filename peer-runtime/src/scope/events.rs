@@ -14,7 +14,7 @@ use crate::api::observation;
 use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
 use crate::api::verdict::Observation;
-use crate::diag::error::Error;
+use crate::diag::error::{Error, Operation};
 use crate::origin::{Adopter, Handle, Labels, Peer};
 
 impl PeerEvents for Scope {
@@ -115,7 +115,7 @@ impl Adopter for Scope {
 
     fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from_handle(Arc::clone(handle));
-        self.0.peers.add(&peer, linked, || self.check("starting a peer"))?;
+        self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
         if !linked || !self.is_test() {
             survivors::register(self);

@@ -18,7 +18,7 @@ use crate::api::mailbox::Mailboxes;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
 use crate::diag::caveat::Caveats;
-use crate::diag::error::{Error, ErrorKind};
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::diag::fault_band::{BandSpan, FaultBand};
 use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
@@ -158,14 +158,14 @@ impl Scope {
     }
 
     pub(super) fn start(&self, options: StartOptions, linked: bool) -> Start {
-        if let Err(error) = self.check("starting a peer") {
+        if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
         origin::start(options, Arc::new(self.clone()), linked)
     }
 
     /// Refuses an operation after the end of the scope, and in a node that has not entered.
-    pub(super) fn check(&self, operation: &str) -> Result<(), Error> {
+    pub(super) fn check(&self, operation: impl Into<Operation>) -> Result<(), Error> {
         if node::has_not_entered() {
             // Otherwise, a test that starts its own executable behind a prefix would start itself for ever.
             let what = "this process was started as a node but has not entered";

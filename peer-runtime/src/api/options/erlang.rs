@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use crate::diag::error::{Error, ErrorKind};
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::distribution::{Member, Node};
 use crate::util::sanitize;
 
@@ -167,7 +167,7 @@ impl Erlang {
         let found = installations().into_iter().find(has_release);
         self.install = Some(found.ok_or_else(|| {
             let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
-            Error::new(ErrorKind::NotAvailable, "starting a peer", what)
+            Error::new(ErrorKind::NotAvailable, Operation::Start, what)
                 .hint("add its directory `bin` to the end of PATH")
         })?);
         Ok(())

@@ -12,7 +12,7 @@ use super::faults::{Faults, Switches};
 use super::image::Image;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-use crate::diag::error::{Error, ErrorKind};
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
@@ -138,5 +138,5 @@ impl Device {
 }
 
 fn not_started(error: io::Error) -> Error {
-    Error::new(ErrorKind::Io, "starting a peer", format!("cannot set up its `disk`: {error}"))
+    Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `disk`: {error}"))
 }

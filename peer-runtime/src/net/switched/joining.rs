@@ -9,7 +9,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use super::network::{Network, unblocked};
 use crate::api::ip;
 use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartOptions};
-use crate::diag::error::{Error, ErrorKind};
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::process::client::SpawnRequest;
 
 const PROXIES: [&str; 6] = ["http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
@@ -44,7 +44,7 @@ pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) ->
     let network = Network::of(endpoint).ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
     let name = options.name.clone();
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
-    request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, "starting a peer", error.to_string()))?;
+    request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
     // No route leads to the machine's proxy. The option `env` comes later, and overrides this.
     request.env.splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
     request.env.push((ip::VARIABLE.into(), EnvValue::Set(endpoint.to_string().into())));

@@ -55,7 +55,7 @@ impl<R> Eval<R> {
     async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
         let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
         let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| problem.to_string());
-        match Call::new(Arc::clone(&self.peer), EVAL, frame, decode).timeout(self.timeout).await? {
+        match Call::new(Arc::clone(&self.peer), EVAL, frame, decode, |_| None).timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
             other => Err(self.invalid(&other)),
         }

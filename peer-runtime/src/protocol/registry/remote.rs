@@ -8,8 +8,12 @@ use serde::de::DeserializeOwned;
 
 use crate::api::codec::{self, Encoding};
 use crate::diag::failure::Failure;
+use crate::diag::location::Location;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
+
+/// Begins the text of [`Refusal::Returned`]. The `Debug` text of a [`Failure`] follows. Released nodes send this form.
+const RETURNED: &str = "it returned an error: ";
 
 /// A function that can be called with the arguments `A`. `M` distinguishes sync and async functions, and the kinds of
 /// their results.
@@ -41,6 +45,11 @@ pub trait RemoteFn<A, M> {
     type Output: DeserializeOwned + 'static;
     #[doc(hidden)]
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String>;
+    /// Converts an encoded result to an encoding that has the names of its variants.
+    #[doc(hidden)]
+    fn to_message_pack(_result: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 impl<F, A, M> RemoteFn<A, (Sync, M)> for F
@@ -52,6 +61,9 @@ where
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
         arguments.write(out)
     }
+    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
+        to_message_pack::<Self::Output>(result)
+    }
 }
 
 impl<F, A, M> RemoteFn<A, (Async, M)> for F
@@ -62,6 +74,9 @@ where
     type Output = <<F::Output as Future>::Output as RemoteResult<M>>::Output;
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
         arguments.write(out)
+    }
+    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
+        to_message_pack::<Self::Output>(result)
     }
 }
 
@@ -205,7 +220,7 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
 }
 
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
-    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("it returned an error: {failure:?}")))?;
+    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("{RETURNED}{failure:?}")))?;
     let encoded = match encoding {
         Encoding::Postcard => codec::to_postcard(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
@@ -215,6 +230,18 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
         Ok(()) => Ok(out),
         Err(problem) => Err((Refusal::Codec, format!("cannot encode its result: {problem}"))),
     }
+}
+
+fn to_message_pack<R: Serialize + DeserializeOwned>(result: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    codec::to_message_pack(&codec::from_postcard::<R>(result).ok()?, &mut out).ok()?;
+    Some(out)
+}
+
+/// Decodes the text of [`Refusal::Returned`]: the message of the error, and the location of its `?`.
+pub(crate) fn read_returned(text: &str) -> (&str, Option<Location>) {
+    let text = text.strip_prefix(RETURNED).unwrap_or(text);
+    text.rsplit_once("\n  at ").map_or((text, None), |(message, location)| (message, Location::parse(location)))
 }
 
 /// A type that calls can send.
