@@ -2,6 +2,7 @@
 
 mod attempt;
 mod first_cause;
+pub(crate) mod node_facts;
 mod node_panics;
 mod peers;
 mod problem;

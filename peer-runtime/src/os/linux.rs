@@ -12,6 +12,8 @@ pub(crate) mod interception;
 mod last_words;
 mod leases;
 mod libraries;
+#[cfg(feature = "test")]
+mod limits;
 mod machine;
 mod main_thread;
 mod namespaces;
@@ -42,6 +44,8 @@ pub(crate) use inspect::*;
 pub(crate) use last_words::save_last_words;
 pub(crate) use leases::{LOCK_RETRY, NameLease, open_lock};
 pub(crate) use libraries::libraries;
+#[cfg(feature = "test")]
+pub(crate) use limits::read_limits;
 pub(crate) use machine::{available_memory, awaits_crash_signal, core_pattern, is_dumping_core, out_of_memory_kills};
 pub(crate) use main_thread::MainThread;
 pub(crate) use orphans::{Orphans, dies_with_parent, has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};

@@ -7,6 +7,8 @@ pub(crate) mod crash_notice;
 mod descriptors;
 pub(crate) mod elf;
 mod exit;
+#[cfg(feature = "test")]
+pub(crate) mod limits;
 pub(crate) mod loader;
 pub(crate) mod process_tag;
 mod search;

@@ -19,6 +19,8 @@ pub(crate) type Show = Arc<dyn Fn(String) + Send + Sync>;
 const KEPT: usize = 16 << 20;
 /// The memory of a line besides its text: its entry, and what the allocator adds to two strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
+/// Begins the lines of this crate.
+const NOTE: &str = "[peer] ";
 /// A longer line is shown in pieces of this size.
 const LONGEST: usize = 64 << 10;
 
@@ -34,6 +36,11 @@ pub(crate) struct Line {
 }
 
 impl Line {
+    /// Whether this crate wrote the line, and not the node.
+    pub(crate) fn is_note(&self) -> bool {
+        self.text.starts_with(NOTE)
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }
@@ -114,7 +121,7 @@ impl Console {
         let node = if matches!(self.sink, Sink::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.show(&mut state, node, format!("[peer] {line}").as_bytes());
+            self.show(&mut state, node, format!("{NOTE}{line}").as_bytes());
         }
     }
 

@@ -1,5 +1,6 @@
 //! Turns each failed attempt into a bundle, and lists all results in the index of the run.
 
+mod node_facts;
 mod summary;
 mod timeline;
 

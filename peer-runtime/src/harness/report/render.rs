@@ -1,6 +1,7 @@
 //! Renders results as text, for all reports.
 
 pub(super) mod cause;
+pub(super) mod facts;
 pub(super) mod nodes;
 pub(super) mod notes;
 pub(super) mod palette;

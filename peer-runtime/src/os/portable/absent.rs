@@ -46,6 +46,11 @@ pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {
     None
 }
 
+#[cfg(feature = "test")]
+pub(crate) fn read_limits(_: &[u32]) -> Vec<crate::os::limits::Limits> {
+    Vec::new()
+}
+
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }

@@ -1,0 +1,47 @@
+//! What is notable about the nodes of a failed test, whatever they run: limits that they are near, and errors that they
+//! have logged. These are facts, and accuse no node.
+
+mod error_lines;
+mod pressure;
+mod readings;
+
+use std::time::Duration;
+
+pub(crate) use self::error_lines::{ErrorLine, ErrorLines};
+pub(crate) use self::pressure::Pressure;
+pub(crate) use self::readings::Readings;
+use crate::diag::node_id::NodeId;
+use crate::scope::Line;
+
+/// The notable facts about the nodes of a test. Healthy nodes have none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NodeFacts {
+    /// Each finding with the nodes that have it. Those at a limit come first.
+    pub(crate) pressures: Vec<(Pressure, Vec<NodeId>)>,
+    pub(crate) errors: ErrorLines,
+}
+
+impl NodeFacts {
+    /// Finds the facts about `nodes` in their readings, and in what they printed `until` the failure.
+    pub(crate) fn of(readings: &Readings, nodes: &[NodeId], output: &[Line], until: Duration) -> Self {
+        let mut pressures: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
+        for node in nodes {
+            let Some(pressure) = readings.of(&node.name).and_then(Pressure::of) else { continue };
+            match pressures.iter_mut().find(|(other, _)| *other == pressure) {
+                Some((_, nodes)) => nodes.push(node.clone()),
+                None => pressures.push((pressure, vec![node.clone()])),
+            }
+        }
+        pressures.sort_by_key(|(pressure, _)| !pressure.is_at_limit());
+        Self { pressures, errors: ErrorLines::of(nodes, output, until) }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pressures.is_empty() && self.errors.kept.is_empty()
+    }
+
+    /// The first node that has used up its descriptors, or the memory that its own limits allow.
+    pub(crate) fn has_exhausted(&self) -> Option<&NodeId> {
+        self.pressures.iter().find(|(pressure, _)| pressure.is_at_limit())?.1.first()
+    }
+}

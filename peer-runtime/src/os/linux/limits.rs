@@ -1,0 +1,211 @@
+//! Reads from `/proc` and `/sys` what processes use of their limits. The processes do not notice.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::orphans::listed_children;
+use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
+
+/// The most processes that are read of one tree.
+const PROCESSES: usize = 64;
+/// The state of a listener in `/proc/net/tcp`.
+const LISTEN: &str = "0A";
+/// Version 1 of control groups shows a number above this one if there is no limit.
+const UNLIMITED: u64 = 1 << 62;
+
+/// The listeners of each network namespace, by their inodes. The kernel takes milliseconds to list them.
+type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
+
+/// Reads the limits of each process with its descendants, since a script or a supervisor may have started the server.
+/// What cannot be read is left out.
+pub(crate) fn read_limits(pids: &[u32]) -> Vec<Limits> {
+    let mut namespaces = Namespaces::new();
+    pids.iter().map(|pid| of_tree(&tree(*pid), &mut namespaces)).collect()
+}
+
+fn tree(root: u32) -> Vec<u32> {
+    let (mut all, mut next) = (vec![root], 0);
+    while let Some(&pid) = all.get(next).filter(|_| all.len() < PROCESSES) {
+        all.extend(listed_children(pid).unwrap_or_default());
+        next += 1;
+    }
+    all.truncate(PROCESSES);
+    all
+}
+
+fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
+    let processes: Vec<Process> = pids.iter().map(|pid| Process::read(*pid)).collect();
+    let nearest = |usage: &dyn Fn(&Process) -> Option<Usage>| {
+        processes.iter().filter_map(usage).max_by_key(|usage| (usage.percent(), usage.used))
+    };
+    let memory = [
+        (MemoryLimit::AddressSpace, nearest(&|process| process.memory("VmSize:", "Max address space"))),
+        (MemoryLimit::Data, nearest(&|process| process.memory("VmData:", "Max data size"))),
+        (
+            MemoryLimit::ControlGroup,
+            control_group(Path::new("/sys/fs/cgroup"), &read(processes[0].path.join("cgroup"))),
+        ),
+    ];
+    // A child may have inherited a listener.
+    let listeners: BTreeMap<u64, Listener> = processes.iter().flat_map(|it| it.listeners(namespaces)).collect();
+    Limits {
+        descriptors: nearest(&Process::descriptors),
+        resident: processes.iter().filter_map(|process| process.bytes("VmRSS:")).max(),
+        memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
+        listeners: listeners.into_values().collect(),
+    }
+}
+
+struct Process {
+    path: PathBuf,
+    status: String,
+    limits: String,
+    /// Empty if the process has ended, or belongs to another user.
+    descriptors: Vec<u64>,
+}
+
+impl Process {
+    fn read(pid: u32) -> Self {
+        let path = PathBuf::from(format!("/proc/{pid}"));
+        let entries = fs::read_dir(path.join("fd")).into_iter().flatten().flatten();
+        let descriptors = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        Self { status: read(path.join("status")), limits: read(path.join("limits")), descriptors, path }
+    }
+
+    /// The limit applies to the numbers of new descriptors, so those above it take no room.
+    fn descriptors(&self) -> Option<Usage> {
+        let limit = number(&self.limits, "Max open files").filter(|_| !self.descriptors.is_empty())?;
+        Some(Usage { used: self.descriptors.iter().filter(|number| **number < limit).count() as u64, limit })
+    }
+
+    fn bytes(&self, field: &str) -> Option<u64> {
+        number(&self.status, field)?.checked_mul(1 << 10)
+    }
+
+    fn memory(&self, field: &str, limit: &str) -> Option<Usage> {
+        Some(Usage { used: self.bytes(field)?, limit: number(&self.limits, limit)? })
+    }
+
+    fn listeners(&self, namespaces: &mut Namespaces) -> Vec<(u64, Listener)> {
+        let inode = |descriptor: &u64| {
+            let target = fs::read_link(self.path.join(format!("fd/{descriptor}"))).ok()?;
+            target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+        };
+        let sockets: BTreeSet<u64> = self.descriptors.iter().filter_map(inode).collect();
+        let Some(namespace) = fs::read_link(self.path.join("ns/net")).ok().filter(|_| !sockets.is_empty()) else {
+            return Vec::new();
+        };
+        let all = namespaces.entry(namespace).or_insert_with(|| {
+            let tables = ["net/tcp", "net/tcp6"].map(|table| read(self.path.join(table)));
+            tables.iter().flat_map(|table| table.lines()).filter_map(listener).collect()
+        });
+        sockets.into_iter().filter_map(|inode| Some((inode, *all.get(&inode)?))).collect()
+    }
+}
+
+/// Reads `0: 0100007F:1B58 00000000:0000 0A 00000000:0000000C 00:00000000 00000000 0 0 4711 ..`.
+fn listener(line: &str) -> Option<(u64, Listener)> {
+    let mut fields = line.split_ascii_whitespace();
+    let (address, state, queues) = (fields.nth(1)?, fields.nth(1)?, fields.next()?);
+    let last_number = |field: &str| u64::from_str_radix(field.rsplit(':').next()?, 16).ok();
+    let port = last_number(address).filter(|_| state == LISTEN)?.try_into().ok()?;
+    Some((fields.nth(4)?.parse().ok()?, Listener { port, unaccepted: last_number(queues)? }))
+}
+
+/// The fullest group with a limit, among those that `membership` lists and the groups around them.
+fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
+    let of_line = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        let (mount, limit, used, caches) = match controllers {
+            "" => (mount.to_owned(), "memory.max", "memory.current", ["active_file ", "inactive_file "]),
+            "memory" => (
+                mount.join("memory"),
+                "memory.limit_in_bytes",
+                "memory.usage_in_bytes",
+                ["total_active_file ", "total_inactive_file "],
+            ),
+            _ => return None,
+        };
+        let usage = |group: &Path| {
+            let file = |name| read(mount.join(group).join(name));
+            let limit = number(&file(limit), "").filter(|limit| *limit < UNLIMITED)?;
+            let statistics = file("memory.stat");
+            let cached = caches.iter().filter_map(|name| number(&statistics, name)).sum();
+            Some(Usage { used: number(&file(used), "")?.saturating_sub(cached), limit })
+        };
+        Path::new(path.trim_start_matches('/')).ancestors().filter_map(usage).max_by_key(|usage| usage.percent())
+    };
+    membership.lines().find_map(of_line)
+}
+
+/// The first word after `name`, which begins a line. `None` for `unlimited` and `max`.
+fn number(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
+/// The name of a process need not be UTF-8.
+fn read(path: PathBuf) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn a_listener_has_the_connections_that_it_has_not_accepted() {
+        let server = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let address = server.local_addr().unwrap();
+        let _clients = [(); 3].map(|()| TcpStream::connect(address).unwrap());
+        let _accepted = server.accept().unwrap();
+        let own = read_limits(&[std::process::id()]).remove(0);
+        let found: Vec<_> = own.listeners.iter().filter(|listener| listener.port == address.port()).collect();
+        assert_eq!(found, [&Listener { port: address.port(), unaccepted: 2 }]);
+        assert!(own.descriptors.is_some_and(|it| (5..it.limit).contains(&it.used)) && own.resident > Some(1 << 20));
+    }
+
+    #[test]
+    fn nothing_is_known_of_a_process_that_is_gone() {
+        assert_eq!(read_limits(&[u32::MAX]), [Limits::default()]);
+    }
+
+    #[test]
+    fn only_soft_limits_that_are_set_count() {
+        let process = Process {
+            path: PathBuf::new(),
+            status: "Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned(),
+            limits: "Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\nMax address space  4194304  unlimited  bytes\n".to_owned(),
+            descriptors: vec![0, 1, 2, 1000],
+        };
+        assert_eq!(process.descriptors(), Some(Usage { used: 3, limit: 3 }));
+        assert_eq!(process.memory("VmSize:", "Max address space"), Some(Usage { used: 2 << 20, limit: 4 << 20 }));
+        assert_eq!(process.memory("VmData:", "Max data size"), None);
+    }
+
+    #[test]
+    fn the_fullest_control_group_counts_without_its_cache() {
+        let mount = std::env::temp_dir().join(format!("peer-cgroup-{}", std::process::id()));
+        for (file, text) in [
+            ("ci/job/test/memory.max", "max\n"),
+            ("ci/job/memory.max", "1000\n"),
+            ("ci/job/memory.current", "990\n"),
+            ("ci/job/memory.stat", "anon 400\ninactive_file 500\nactive_file 90\n"),
+            ("ci/memory.max", "9000\n"),
+            ("ci/memory.current", "990\n"),
+            ("memory/free/memory.limit_in_bytes", "9223372036854771712\n"),
+            ("memory/free/memory.usage_in_bytes", "70\n"),
+            ("memory/old/memory.limit_in_bytes", "100\n"),
+            ("memory/old/memory.usage_in_bytes", "70\n"),
+        ] {
+            fs::create_dir_all(mount.join(file).parent().unwrap()).unwrap();
+            fs::write(mount.join(file), text).unwrap();
+        }
+        assert_eq!(control_group(&mount, "0::/ci/job/test\n"), Some(Usage { used: 400, limit: 1000 }));
+        assert_eq!(control_group(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"), Some(Usage { used: 70, limit: 100 }));
+        assert_eq!(control_group(&mount, "4:memory:/free\n0::/\n"), None);
+        fs::remove_dir_all(mount).unwrap();
+    }
+}
