@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::first_cause::FirstCause;
+use super::node_facts::NodeFacts;
 use super::peers::Peers;
 use super::problem::Problem;
 use super::replay::Replay;
@@ -19,6 +20,8 @@ pub(crate) struct AttemptOutcome {
     pub(crate) problem: Option<Problem>,
     /// What went wrong on a node before the attempt failed.
     pub(crate) first_cause: Option<FirstCause>,
+    /// What is notable about the nodes, if nothing went wrong on one for certain.
+    pub(crate) facts: NodeFacts,
     /// For a test this includes the hooks before it, but not those after it.
     pub(crate) took: Duration,
     pub(crate) peers: Peers,
@@ -81,6 +84,18 @@ impl AttemptOutcome {
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Some(problem) = &self.problem else { return };
         let (cause, notes) = FirstCause::find(scope, (&self.peers, &self.output), problem, failed_at);
+        if cause.as_ref().is_none_or(|cause| cause.node().is_none()) {
+            let nodes: Vec<_> = self.peers.all().map(|peer| peer.id()).collect();
+            let until = failed_at.saturating_duration_since(scope.since());
+            self.facts = NodeFacts::of(&self.peers.readings, &nodes, &self.output, until);
+        }
+        let text = problem.to_string();
+        let returned = self.peers.all().filter_map(|peer| Some((peer.id(), peer.returned_error()?)));
+        // The error of a call names its node itself.
+        let shown = returned.filter(|(_, error)| error.location.is_none() && error.is_in(&text));
+        if let Some((node, error)) = shown.max_by_key(|(_, error)| error.at) {
+            self.comments.push(format!("{node} returned this error from `{}`: {}", error.function, error.text));
+        }
         (self.first_cause, self.failed_at) = (cause, Some(failed_at));
         self.comments.extend(notes);
     }

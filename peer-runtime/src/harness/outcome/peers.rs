@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use super::node_facts::Readings;
 use super::node_panics::NodePanics;
 use super::problem::Problem;
 use crate::diag::fault_band::BandSpan;
@@ -28,6 +29,8 @@ pub(crate) struct Peers {
     /// The stacks of the running ones, if the test failed.
     pub(crate) stacks: Stacks,
     pub(crate) panics: NodePanics,
+    /// What they used of their limits, if the test failed.
+    pub(crate) readings: Readings,
     /// Where the test itself was when its time was over.
     pub(crate) place: Option<String>,
     /// The async functions that were waiting then.
@@ -50,11 +53,12 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let is_failure = |problem: &&Problem| !problem.is_skip();
         let Some(problem) = problem.filter(is_failure) else { return Self::of(scope) };
+        let readings = Readings::take(Self::of(scope).all());
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, problem.is_timeout(), deadline);
         let left = deadline.left();
         peers.stacks.inspect(problem.at(), matches!(problem, Problem::Interrupted));
-        Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), ..peers }
+        Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
     }
 
     /// Keeps the evidence of requests that hang, for [`after`](Self::after), until the result is dropped.
@@ -99,7 +103,7 @@ impl Peers {
         self.all().chain(&self.shared)
     }
 
-    fn all(&self) -> impl Iterator<Item = &Snapshot> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> {
         self.own.iter().chain(&self.of_groups)
     }
 

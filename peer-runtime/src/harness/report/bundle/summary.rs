@@ -3,9 +3,12 @@
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
+use super::node_facts;
 use super::timeline::VERSION;
+use crate::diag::node_id::NodeId;
 use crate::diag::span::Span;
 use crate::harness::bundle::{self, Core, FileEntry, sources};
+use crate::harness::outcome::node_facts::ErrorLines;
 use crate::harness::outcome::{AttemptOutcome, FirstCause, Problem};
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
@@ -36,12 +39,15 @@ impl Summary<'_> {
         let started = SystemTime::now() - last.peers.since.map_or(last.took, |since| since.elapsed());
         let nodes = details.nodes.all().map(|(node, of_group)| {
             let own = stacks.iter().find(|stacks| node.is_running && stacks.node == local(&node.node));
-            json::node_then((node, of_group))
+            let name = local(&node.node);
+            let errors = ErrorLines::of(&[NodeId::named(name)], &last.output, self.failed_at);
+            let object = json::node_then((node, of_group))
                 .with("command_line", node.command_line.as_str())
                 .with_some("crash", node.crash.as_deref().map(plain))
                 .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
                 .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
-                .with("notes", own.map_or(&[][..], |own| &own.notes))
+                .with("notes", own.map_or(&[][..], |own| &own.notes));
+            node_facts::add(object, last.peers.readings.of(name), &errors)
         });
         let location = last.problem.as_ref().and_then(Problem::location);
         Object::default()

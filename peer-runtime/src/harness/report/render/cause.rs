@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::nodes::seconds;
 use crate::harness::declare::{Hook, ShouldPanic, Test};
+use crate::harness::outcome::node_facts::NodeFacts;
 use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
 use crate::util::timeouts;
 use crate::util::truncate;
@@ -29,6 +30,8 @@ pub(crate) struct Cause {
     /// The text that replaces `what` in the headline, if any.
     short: Option<String>,
     backtrace: Option<String>,
+    /// Lines about the limits and the errors of the nodes.
+    facts: Vec<String>,
 }
 
 impl Cause {
@@ -85,6 +88,10 @@ impl Cause {
         Self { first, ..self }
     }
 
+    pub(crate) fn with_facts(self, facts: &NodeFacts) -> Self {
+        Self { facts: super::facts::lines(facts), ..self }
+    }
+
     /// Says what went wrong on a node before, and how long before.
     fn before(&self, between: &str) -> String {
         let Some(FirstCause { what, before }) = &self.first else { return String::new() };
@@ -123,6 +130,7 @@ impl fmt::Display for Cause {
         if !self.what.is_empty() {
             write!(f, ":\n{}", indent(&self.what))?;
         }
+        self.facts.iter().try_for_each(|line| write!(f, "\n  note: {line}"))?;
         match &self.backtrace {
             Some(backtrace) => write!(f, "\n  backtrace:\n{}", backtrace.trim_end()),
             None => Ok(()),

@@ -119,7 +119,7 @@ fn cause(finished: &Finished, attempt: &AttemptOutcome) -> Cause {
         (None, Some(problem)) => Cause::of_hook(&finished.name, problem),
         (None, None) => Cause::default(),
     };
-    cause.after(attempt.first_cause.clone())
+    cause.after(attempt.first_cause.clone()).with_facts(&attempt.facts)
 }
 
 fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> {
