@@ -86,6 +86,7 @@ install_programs() {
     command -v sqlite3 >/dev/null || missing+=(sqlite3)
     command -v tshark >/dev/null || missing+=(tshark)
     [ -x /usr/bin/etcd ] || missing+=(etcd-server)
+    command -v python3 >/dev/null || missing+=(python3)
     command -v gdb >/dev/null || missing+=(gdb)
     command -v strace >/dev/null || missing+=(strace)
     command -v valgrind >/dev/null || missing+=(valgrind)

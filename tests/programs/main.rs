@@ -4,6 +4,7 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 mod ci;
+mod facts;
 mod gdb;
 mod memory;
 mod nextest;

@@ -1,0 +1,209 @@
+//! The facts in the report of a failure that has no certain cause: limits, logged errors and returned errors.
+
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+
+use peer::prelude::*;
+use rustix::process::{Resource, Rlimit, setrlimit};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use support::installed::installed;
+use support::{Folder, command, run, says};
+
+/// The descriptors that a leaking server may have.
+const LIMIT: u64 = 96;
+/// The clients that connect after it has used them up.
+const WAITING: usize = 12;
+
+/// Runs a test of this file that fails. Returns its report without the output of its nodes, and its `summary.json`.
+fn fail(name: &str) -> (String, Value) {
+    let (folder, mut command) = (Folder::new(), command(std::env::current_exe().unwrap()));
+    command.args(["--ignored", "--exact", &format!("facts::{name}")]).env("PEER_DUMP_DIR", folder.path(""));
+    let text = run(&mut command).failed().text();
+    let mut paths = vec![folder.path("")];
+    while !paths.last().expect("a bundle").ends_with("summary.json") {
+        let entries = std::fs::read_dir(paths.pop().unwrap()).into_iter().flatten();
+        paths.extend(entries.map(|entry| entry.unwrap().path()));
+    }
+    let summary = serde_json::from_slice(&std::fs::read(paths.last().unwrap()).unwrap()).unwrap();
+    (text.lines().filter(|line| !line.contains(" | ")).collect::<Vec<_>>().join("\n"), summary)
+}
+
+/// Connects until the server has no descriptor left, and then [`WAITING`] more times.
+async fn exhaust(server: &Peer, port: u16) -> peer::Result {
+    let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port));
+    loop {
+        let accepted = server.wait_for_line("client: ").from_now();
+        let _client = connect()?;
+        if accepted.await?.text().contains("the last one") {
+            break;
+        }
+    }
+    for _ in 0..WAITING {
+        connect()?;
+    }
+    server.wait_for_line("gives up").await?;
+    Err("the server does not answer".into())
+}
+
+/// Starts a server that never closes a connection. Returns its port.
+#[remote]
+fn serve_and_leak() -> u16 {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    setrlimit(Resource::Nofile, Rlimit { current: Some(LIMIT), maximum: Some(LIMIT) }).unwrap();
+    std::thread::spawn(move || {
+        let mut leaked = Vec::new();
+        while let Ok((client, _)) = listener.accept() {
+            leaked.push(client);
+            println!("INFO client: {}", if listener.try_clone().is_ok() { "no error" } else { "the last one" });
+        }
+        for attempt in 0..16 {
+            println!("13:20:{attempt:02} ERROR accept: {}", listener.accept().unwrap_err());
+        }
+        println!("INFO it gives up");
+        loop {
+            std::thread::park();
+        }
+    });
+    port
+}
+
+#[peer_test(nodes = 2)]
+#[ignore = "run by the tests of this file"]
+async fn leaking_node(nodes: Nodes) -> peer::Result {
+    exhaust(&nodes[1], nodes[1].call(serve_and_leak, ()).await?).await
+}
+
+const LEAKING: &str = r#"
+import logging, os, signal, socket, sys
+logging.basicConfig(format="%(asctime)s %(levelname)s %(message)s", level=logging.INFO)
+listener, leaked, state = socket.create_server(("127.0.0.1", int(sys.argv[1]))), [], "no error"
+logging.info("listening")
+while state == "no error":
+    leaked.append(listener.accept())
+    try:
+        os.close(os.dup(0))
+    except OSError:
+        state = "the last one"
+    logging.info("client: %s", state)
+for _ in range(16):
+    try:
+        listener.accept()
+    except OSError as error:
+        logging.error("accept: %s", error.strerror)
+logging.info("it gives up")
+signal.pause()
+"#;
+
+/// The server is a child of the peer's process.
+#[peer_test]
+#[ignore = "run by the tests of this file"]
+async fn leaking_program() -> peer::Result {
+    let (port, script) = (peer::free_port()?, format!(r#"ulimit -n {LIMIT}; python3 -c "$0" "$1"; exit"#));
+    let options =
+        StartOptions::new().name(ct_peer_name!()).program("sh").args(["-c", &script, LEAKING, &port.to_string()]);
+    exhaust(&peer::start_link(options.ready(Ready::Line("listening"))).await?, port).await
+}
+
+/// Checks the lines and the fields for the node at `position`, and that no other node has any.
+fn shows_the_leak(name: &str, position: usize) {
+    let (report, summary) = fail(name);
+    let line = |part: &str| match report.lines().filter(|line| line.contains(part)).collect::<Vec<_>>()[..] {
+        [line] => line.split_once(part).unwrap(),
+        _ => panic!("not exactly one line has `{part}`:\n{report}"),
+    };
+    let (full, rest) = line(" has 96 of 96 descriptors open");
+    assert_eq!(rest, ", and 12 connections that it has not accepted");
+    let (logger, rest) = line(" logged 16 times, first at ");
+    says(rest, &["s: accept: Too many open files"]);
+    assert_eq!(full, logger);
+
+    for (at, node) in summary["nodes"].as_array().unwrap().iter().enumerate() {
+        assert!(node["resident_bytes"].as_u64() > Some(1 << 20), "{node}");
+        if at == position {
+            assert_eq!(node["descriptors"], json!({ "used": LIMIT, "limit": LIMIT }));
+            assert_eq!([&node["listeners"][0]["unaccepted"], &node["errors"][0]["count"]], [WAITING, 16]);
+        } else {
+            assert_eq!([&node["listeners"], &node["errors"]], [&json!([]); 2]);
+        }
+    }
+}
+
+#[peer_test]
+fn a_node_that_leaks_descriptors_is_shown_with_its_limit_and_its_error() {
+    shows_the_leak("leaking_node", 1);
+}
+
+#[peer_test]
+fn so_is_a_program_that_is_not_written_in_rust() {
+    installed("python3", "python3");
+    shows_the_leak("leaking_program", 0);
+}
+
+/// The first server is healthy. The others cannot reach their primary.
+#[peer_test]
+#[ignore = "run by the tests of this file"]
+async fn replicas_without_a_primary() -> peer::Result {
+    for at in 0..3 {
+        let (port, primary) = (peer::free_port()?.to_string(), peer::free_port()?.to_string());
+        let options = StartOptions::new().name(ct_peer_name!()).program("redis-server").own_dir(true);
+        let options = options.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]);
+        let options = match at {
+            0 => options.ready(Ready::Line("Ready to accept")),
+            _ => options.arg("--replicaof").arg("127.0.0.1").arg(&primary).ready(Ready::Line("Error condition")),
+        };
+        peer::start_link(options).await?;
+    }
+    Err("a row is missing".into())
+}
+
+#[peer_test]
+fn equal_errors_of_several_servers_are_one_line() {
+    installed("redis-server", "redis-server");
+    let (report, summary) = fail("replicas_without_a_primary");
+    let [line] = report.lines().filter(|line| line.contains(" logged ")).collect::<Vec<_>>()[..] else {
+        panic!("{report}")
+    };
+    says(line, &["` and 1 more node logged ", ": Error condition on socket for SYNC: Connection refused"]);
+    assert_eq!(summary["nodes"][0]["errors"], json!([]));
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Refused {
+    NotLeader { leader: u8 },
+}
+
+#[remote]
+fn put() -> Result<(), Refused> {
+    Err(Refused::NotLeader { leader: 0 })
+}
+
+#[remote]
+fn flush() -> Result<(), String> {
+    Err("the disk is full".to_owned())
+}
+
+#[peer_test(nodes = 2)]
+#[ignore = "run by the tests of this file"]
+async fn unwrapped_error(nodes: Nodes) -> peer::Result {
+    nodes[0].call(flush, ()).await?.unwrap_err();
+    nodes[1].call(put, ()).await?.unwrap();
+    Ok(())
+}
+
+#[peer_test(nodes = 2)]
+#[ignore = "run by the tests of this file"]
+async fn propagated_error(nodes: Nodes) -> peer::Result {
+    nodes[0].call(put, ()).await?.unwrap_err();
+    Ok(nodes[1].apply::<Result<(), String>, _>(module_path!(), "flush", ()).await??)
+}
+
+#[peer_test]
+fn only_the_returned_error_that_failed_the_test_is_named() {
+    for (name, function, other) in [("unwrapped_error", "put", "flush"), ("propagated_error", "flush", "put")] {
+        let (report, _) = fail(name);
+        let names =
+            |function| report.lines().any(|it| it.contains(" returned this error from ") && it.contains(function));
+        assert!(names(function) && !names(other), "{report}");
+    }
+}
