@@ -2,7 +2,10 @@
 //!
 //! No other module looks for words in a text, and this one is never given a text of this crate.
 
+pub(crate) mod backtrace;
 pub(crate) mod client_errors;
+pub(crate) mod error_value;
+mod fields;
 pub(crate) mod last_words;
 pub(crate) mod log_lines;
 pub(crate) mod logged_panic;

@@ -4,6 +4,7 @@ mod attempt;
 mod collect;
 mod evidence;
 mod first_cause;
+pub(crate) mod node_facts;
 mod node_panics;
 mod peers;
 mod problem;
@@ -13,7 +14,7 @@ pub(crate) mod replay;
 mod verdict;
 
 pub(crate) use attempt::{AttemptOutcome, Blocked};
-pub(crate) use evidence::{Call, Panic};
+pub(crate) use evidence::{Call, Panic, Returned};
 pub(crate) use first_cause::{Class, Counted, Finding, FirstCause};
 pub(crate) use peers::{FunctionPlace, Peers};
 pub(crate) use problem::{PanicProblem, Problem};

@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use super::evidence::{Call, Evidence, Exit, Panic, Relation, Returned, Role, Symptom};
+use super::node_facts::NodeFacts;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
@@ -31,7 +32,24 @@ impl Failure<'_> {
         let symptom = self.symptom(&text);
         let (exits, calls) = (self.exits(), self.calls(&hang, &text));
         let panics = self.panics(&text, &symptom, &exits);
-        Evidence { symptom, exits, panics, hang, calls, place: self.peers.place.clone() }
+        let nodes: Vec<_> = self.peers.all().map(Snapshot::id).collect();
+        let until = self.at.saturating_duration_since(self.scope.since());
+        let facts = NodeFacts::of(&self.peers.readings, &nodes, self.output, until);
+        let (returned, place) = (self.returned(&text), self.peers.place.clone());
+        Evidence { symptom, exits, panics, hang, calls, returned, facts, place }
+    }
+
+    /// Several nodes may have returned an equal error. The failure names the right one, or else it is the last one.
+    fn returned(&self, text: &str) -> Option<Returned> {
+        let all = self.peers.all().filter_map(|peer| Some((peer, peer.returned_error()?)));
+        let shown = all.filter(|(_, error)| error.at >= self.scope.since() && error.is_in(text));
+        let (peer, error) = shown.max_by_key(|(peer, error)| (mentions(text, peer.name()), error.at))?;
+        Some(Returned {
+            node: peer.id(),
+            function: error.function.to_string(),
+            text: error.text,
+            location: error.location,
+        })
     }
 
     /// `text` is the failure. It may quote the errors of any client.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::node_facts::NodeFacts;
 use crate::diag::location::Location;
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Chain, Hang};
@@ -15,6 +16,9 @@ pub(super) struct Evidence {
     pub(super) panics: Vec<Panic>,
     pub(super) hang: Hang,
     pub(super) calls: Vec<Call>,
+    /// The error of a remote function that the failure shows.
+    pub(super) returned: Option<Returned>,
+    pub(super) facts: NodeFacts,
     /// Where the test itself was when its time was over.
     pub(super) place: Option<String>,
 }
@@ -103,4 +107,14 @@ pub(crate) struct Call {
     pub(super) is_awaited: bool,
     /// Whether the failure names this function.
     pub(super) is_named: bool,
+}
+
+/// An error that a remote function has returned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Returned {
+    pub(crate) node: NodeId,
+    pub(crate) function: String,
+    pub(crate) text: String,
+    /// The `?` in the function.
+    pub(crate) location: Option<Location>,
 }

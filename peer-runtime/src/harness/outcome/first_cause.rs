@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::evidence::{Call, Exit, Panic};
+use super::evidence::{Call, Exit, Panic, Returned};
+use super::node_facts::NodeFacts;
 use crate::diag::location::Location;
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Chain, Cycle, End, Missing, Party, Request};
@@ -17,6 +18,7 @@ pub(crate) struct FirstCause {
     /// Empty if there is a proof, like the rest.
     pub(crate) candidates: Vec<Counted>,
     pub(crate) missing: Vec<Missing>,
+    pub(crate) facts: NodeFacts,
 }
 
 /// How sure a report is of the cause.
@@ -39,6 +41,7 @@ pub(crate) enum Finding {
     Chain(Chain),
     Request(Request),
     Call(Call),
+    Returned(Returned),
     /// The test itself was waiting at this place.
     Test(String),
 }
@@ -70,6 +73,11 @@ impl FirstCause {
         self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()
     }
 
+    /// Whether a node hangs, so that a longer time limit would not help.
+    pub(crate) fn is_hang(&self) -> bool {
+        self.head().is_some_and(|head| head.before().is_none() && !matches!(head, Finding::Returned(_)))
+    }
+
     /// The time from the cause until the test failed. `None` for a cause that lasts.
     pub(crate) fn before(&self) -> Option<Duration> {
         self.head()?.before()
@@ -83,6 +91,7 @@ impl Finding {
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
             | Self::Request(Request { node, .. })
+            | Self::Returned(Returned { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
             Self::Test(_) => None,
@@ -124,6 +133,7 @@ impl Finding {
         let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));
         match self {
             Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
+            Self::Returned(it) => it.location.iter().map(|location| (&it.node, location)).collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
             Self::Call(call) => call.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect(),
             // A chain is most telling where it ends.

@@ -161,6 +161,14 @@ impl Problem {
         }
     }
 
+    /// Leaves out the advice to set a longer limit.
+    pub(crate) fn without_timeout_hint(mut self) -> Self {
+        if let Self::Returned(BodyError::Error(error) | BodyError::Failed { error: Some(error), .. }) = &mut self {
+            *error = error.clone().without_timeout_hint();
+        }
+        self
+    }
+
     /// Marks the problem as one of `hook`, which ran before the test.
     pub(crate) fn in_init(self, hook: String) -> Self {
         match self {

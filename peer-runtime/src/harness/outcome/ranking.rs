@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::evidence::{Evidence, Exit, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
+use super::node_facts::NodeFacts;
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Chain, Cycle, End, Party, State, WayOut};
 
@@ -47,12 +48,16 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
     }
+    paths.splice(0..0, evidence.returned.clone().filter(|_| !has_crash).map(Finding::Returned));
     paths.truncate(LISTED);
     let is_open = proofs.is_empty() && !symptom.is_explained;
     candidates.truncate(if is_open { LISTED } else { 0 });
     let missing = hang.missing.iter().take(if is_open { LISTED } else { 0 }).cloned().collect();
-    let cause = FirstCause { proofs, paths, candidates, missing };
-    Diagnosis { cause: (cause != FirstCause::default()).then_some(cause), asides }
+    let facts = if is_open { evidence.facts.clone() } else { NodeFacts::default() };
+    let cause = FirstCause { proofs, paths, candidates, missing, facts };
+    let is_empty =
+        cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_empty() && cause.facts.is_empty();
+    Diagnosis { cause: (!is_empty).then_some(cause), asides }
 }
 
 /// What is wrong whatever the test saw, in the order of the book.

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::waits;
+use super::{facts, waits};
 use crate::diag::node_id::NodeId;
-use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic};
+use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic, Returned};
 use crate::stacks::hang::{Missing, Request};
 use crate::util::timeouts::tenths;
 
@@ -25,7 +25,7 @@ pub(crate) fn block(cause: &FirstCause) -> String {
             _ => text(path, false),
         });
     }
-    let facts: Vec<String> = cause.missing.iter().map(missing).collect();
+    let facts: Vec<String> = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).collect();
     let candidates = cause.candidates.iter().map(|candidate| counted(candidate, true));
     let mut sections = [("facts about the nodes", facts), ("candidates", candidates.collect())]
         .into_iter()
@@ -50,6 +50,9 @@ pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
 
 /// The cause in one line. `None` if the failure of the test says more.
 pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
+    if cause.class() != Class::Proof && cause.facts.has_exhausted().is_some() {
+        return facts::lines(&cause.facts).into_iter().next();
+    }
     let line = match cause.head()? {
         Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
         Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
@@ -103,6 +106,10 @@ fn text(finding: &Finding, with_time: bool) -> String {
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
+        Finding::Returned(Returned { node, function, text, location }) => {
+            let at = location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
+            format!("{node} returned an error from `{function}`{at}: {text}")
+        }
         Finding::Test(place) => format!("the test was still waiting {place}"),
     }
 }
