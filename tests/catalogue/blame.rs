@@ -88,9 +88,12 @@ fn subject(failure: &str) -> Culprit {
     }
 }
 
-/// The node whose name begins `text`. A name ends with the number of the node and the pid of its origin.
+/// The node whose label or name begins `text`. A name ends with the number of the node and the pid of its origin.
 fn node(text: &str) -> Culprit {
     let name = text.split(['`', '@']).next().unwrap_or_default();
+    if let Some((_, rank)) = name.strip_suffix(']').and_then(|label| label.split_once('[')) {
+        return Culprit::Node(rank.parse::<u8>().unwrap() + 1);
+    }
     name.rsplit('-').nth(1).and_then(|number| number.parse().ok()).map_or(Culprit::Unnumbered, Culprit::Node)
 }
 

@@ -7,10 +7,11 @@ use super::first_cause::FirstCause;
 use super::peers::Peers;
 use super::problem::Problem;
 use super::replay::Replay;
+use crate::diag::labels::Labels;
 use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
 use crate::diag::span::Span;
 use crate::net::NetworkReport;
-use crate::scope::{Attachment, Line, Scope};
+use crate::scope::{Attachment, Line, Scope, lane};
 
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
 #[derive(Default)]
@@ -22,6 +23,11 @@ pub(crate) struct AttemptOutcome {
     /// For a test this includes the hooks before it, but not those after it.
     pub(crate) took: Duration,
     pub(crate) peers: Peers,
+    pub(crate) labels: Labels,
+    /// What the test itself printed and tried.
+    pub(crate) lane: Vec<lane::Entry>,
+    /// The value of `PEER_SEED` that repeats its faults.
+    pub(crate) seed: Option<u64>,
     /// The output of the peers and the panics of the test.
     pub(crate) output: Vec<Line>,
     /// The texts of `peer::comment`, and what the harness adds about crashes and leaks.
@@ -53,7 +59,8 @@ impl AttemptOutcome {
     /// Copies the files of the nodes for the bundle. Only the first call counts.
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
         self.keep_traffic(scope);
-        self.attachments = scope.attachments();
+        (self.attachments, self.lane) = (scope.attachments(), scope.lane().entries());
+        self.seed = scope.network().seed();
         #[cfg(feature = "harness")]
         if self.files.is_none()
             && crate::harness::bundle::is_wanted()

@@ -167,6 +167,7 @@ mod tests {
             node: "kv".into(),
             text: text.into(),
             is_shown: false,
+            kind: crate::scope::LineKind::Output,
         });
         assert_eq!(unwound(&panic, at, &output) - at, Duration::from_secs(3));
         assert_eq!(unwound(&panic, at, &output[3..]), at);
