@@ -112,7 +112,7 @@ pub use peer_runtime::{Disk, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_runtime::{Member, Rank, TestStatus, comment, skip};
+pub use peer_runtime::{Member, Rank, TestStatus, TestWriter, comment, skip, test_writer};
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{history, nemesis};
 

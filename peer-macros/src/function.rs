@@ -4,7 +4,7 @@ use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
-use syn::{Attribute, FnArg, GenericParam, PatType, ReturnType, Safety, Signature, Token, Type, Visibility};
+use syn::{Attribute, FnArg, GenericParam, Pat, PatType, ReturnType, Safety, Signature, Token, Type, Visibility};
 
 use crate::errors::Errors;
 use crate::path;
@@ -91,6 +91,14 @@ impl Function {
         self.signature.inputs.iter().filter_map(|input| match input {
             FnArg::Typed(typed) => Some(typed),
             FnArg::Receiver(_) => None,
+        })
+    }
+
+    /// The name of each parameter. That of a pattern is empty.
+    pub(crate) fn parameter_names(&self) -> impl Iterator<Item = String> {
+        self.parameters().map(|parameter| match &*parameter.pat {
+            Pat::Ident(pattern) => pattern.ident.to_string(),
+            _ => String::new(),
         })
     }
 

@@ -11,7 +11,7 @@ use crate::arguments::{Argument, Arguments};
 use crate::attributes::Attributes;
 use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
-use crate::{argument_values, path};
+use crate::{argument_values, path, prints};
 
 const KNOWN: [&str; 19] = [
     "nodes = 4",
@@ -182,6 +182,8 @@ fn test(
     let Function { visibility, signature, body: block, .. } = function;
     let (ident, name, place) = (&signature.ident, function.name(), path::place_of(signature.ident.span()));
     let is_synchronous = signature.asyncness.is_none();
+    let block = prints::recorded(block);
+    let parameters = function.parameter_names();
     let entry = path::entry(
         "TESTS",
         "Test",
@@ -192,6 +194,7 @@ fn test(
             ignore: #ignore,
             should_panic: #should_panic,
             requires: #requires,
+            parameters: &[#(#parameters),*],
             is_synchronous: #is_synchronous,
             body: #private::Body::#body(__run),
             #fields

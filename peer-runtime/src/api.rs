@@ -3,8 +3,8 @@
 pub(crate) mod barrier;
 pub(crate) mod block_on;
 pub(crate) mod codec;
-pub(crate) mod eventually;
 pub(crate) mod ip;
+pub(crate) mod look;
 pub(crate) mod mailbox;
 pub(crate) mod observation;
 pub(crate) mod options;

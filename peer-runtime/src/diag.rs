@@ -5,6 +5,7 @@ pub(crate) mod error;
 pub(crate) mod failure;
 pub(crate) mod fault_band;
 pub(crate) mod foreign;
+pub(crate) mod labels;
 pub(crate) mod leak;
 pub(crate) mod location;
 pub(crate) mod node_id;

@@ -16,6 +16,7 @@ mod plan;
 #[cfg(feature = "harness")]
 mod quit;
 mod report;
+mod rerun;
 mod run;
 mod runner;
 mod running;

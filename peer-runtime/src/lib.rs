@@ -79,7 +79,7 @@ pub mod erlang {
     pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
 }
 pub use api::block_on::block_on;
-pub use api::eventually::{Look, eventually};
+pub use api::look::Look;
 pub use api::mailbox::{Address, Mailbox, Recipient};
 pub use api::options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
@@ -94,7 +94,9 @@ pub use diag::state::PeerState;
 pub use harness::{Member, Rank, TestStatus, comment, skip};
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use protocol::registry::RemoteFn;
-pub use scope::{Entered, Nodes, Scope, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
+pub use scope::{Entered, Nodes, Scope, barrier, eventually, free_port, mailbox, priv_dir, scope, start, start_link};
+#[cfg(feature = "test")]
+pub use scope::{TestWriter, test_writer};
 pub use util::name::random_name;
 pub use util::timeouts::UNLIMITED;
 #[cfg(feature = "faults")]

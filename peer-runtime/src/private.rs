@@ -14,4 +14,6 @@ pub use crate::harness::{
 pub use crate::protocol::registry::{
     Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,
 };
+#[cfg(feature = "test")]
+pub use crate::scope::Printed;
 pub use crate::scope::{ct_peer, ct_peer_name, ct_peer_name_of};

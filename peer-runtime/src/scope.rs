@@ -4,8 +4,10 @@ mod barriers;
 pub(crate) mod console;
 mod current;
 mod events;
+mod eventually;
 mod handle;
 mod incidents;
+pub(crate) mod lane;
 #[cfg(feature = "faults")]
 pub(crate) mod network;
 mod nodes;
@@ -17,11 +19,14 @@ mod route;
 mod settle;
 mod stale;
 mod survivors;
+#[cfg(feature = "test")]
+mod test_output;
 
-pub(crate) use console::{Line, Show};
+pub(crate) use console::{Line, LineKind, Show};
 pub use current::{Entered, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
 pub(crate) use current::{find_plain_tests, has_entered, has_peer_tests, mark_thread_of_test, root, send_to_root};
 
+pub use eventually::eventually;
 pub(crate) use handle::Attachment;
 pub use handle::Scope;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
@@ -31,3 +36,5 @@ pub(crate) use program::{end_by_harness, let_harness_end};
 pub(crate) use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
 pub(crate) use stale::stale_handles;
 pub(crate) use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
+#[cfg(feature = "test")]
+pub use test_output::{Printed, TestWriter, test_writer};

@@ -24,7 +24,8 @@ pub(crate) fn plain(text: &str) -> String {
     let mut in_backtrace = false;
     for line in text.lines() {
         in_backtrace &= !line.is_empty() && !line.starts_with("  then ") && !line.starts_with("  rank");
-        if in_backtrace {
+        // The place of this mark among the lines of the nodes depends on timing. `lanes.rs` checks it.
+        if in_backtrace || line.contains("---- the failure ----") {
             continue;
         }
         in_backtrace = line.ends_with("remote backtrace:");
@@ -44,9 +45,17 @@ pub(crate) fn plain(text: &str) -> String {
         if let Some((before, _)) = line.split_once("command line: ") {
             line = format!("{before}command line: ..");
         }
+        if let Some((before, command)) = line.split_once("rerun: ") {
+            line = format!("{before}rerun: {}", without_runner(command));
+        }
         lines.push(without_names(&without_time(&line)));
     }
     lines.join("\n") + "\n"
+}
+
+/// Removes the path of the executable from the command that reruns a test.
+pub(crate) fn without_runner(command: &str) -> String {
+    format!(".. {}", &command[command.find(" --").unwrap() + 1..])
 }
 
 /// Removes the time from a line of a timeline.
@@ -59,11 +68,7 @@ fn without_time(line: &str) -> String {
     let text = line.trim_start();
     let is_time = |word: &str| word.strip_suffix('s').is_some_and(|seconds| seconds.parse::<f64>().is_ok());
     match text.split_once(' ') {
-        Some((time, rest)) if text.len() < line.len() && is_time(time) => match rest.split_once('|') {
-            // A timeline may name a node by its number alone.
-            Some((node, said)) if node.trim_end().parse::<u64>().is_ok() => format!("   N.NNNs N |{said}"),
-            _ => format!("   N.NNNs {rest}"),
-        },
+        Some((time, rest)) if text.len() < line.len() && is_time(time) => format!("   N.NNNs {rest}"),
         _ => line.to_owned(),
     }
 }

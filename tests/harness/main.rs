@@ -9,6 +9,7 @@ mod commands;
 mod evidence;
 mod golden;
 mod groups;
+mod lanes;
 mod ranks;
 mod reports;
 mod results;

@@ -12,7 +12,7 @@ fn case(name: &str) -> Ran {
 #[test]
 fn the_first_cause_is_reported_with_its_rank() {
     case("fails_in_one_rank").failed().says(&[
-        "failed in rank 1, `suite_ranks-everywhere-fails_in_one_rank-",
+        "failed in rank 1, `nodes[1]`",
         "suites/groups/everywhere.rs:",
         "invalid digit found in string",
         "rank 1: about to fail",
@@ -21,7 +21,7 @@ fn the_first_cause_is_reported_with_its_rank() {
         "ranks 0 and 2 had not finished",
     ]);
     case("panics_in_one_rank").failed().says(&[
-        "failed in rank 1, `suite_ranks-everywhere-panics_in_one_rank-",
+        "failed in rank 1, `nodes[1]`",
         "suites/groups/everywhere.rs:",
         "three are a quorum",
         "remote backtrace:",
@@ -71,7 +71,7 @@ fn everywhere_tests_support_barriers_skips_and_expected_panics() {
     ]);
     case("waits_for_one_that_has_passed").failed().says(&[
         "failed in rank 0",
-        "barrier `both` on node `suite_ranks-everywhere-waits_for_one_that_has_pa",
+        "barrier `both` on node `nodes[1]`",
         "failed: the node has finished its test body and will not arrive",
     ]);
     case("skips_in_one_rank").passed().says(&["1 passed"]);

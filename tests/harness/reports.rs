@@ -56,7 +56,11 @@ fn stable(value: Value) -> Value {
         Value::Array(all) => all.into_iter().map(stable).collect(),
         Value::Object(fields) => {
             let fields = fields.into_iter().filter(|(name, _)| name != "filtered_out");
-            fields.map(|(name, value)| (name, stable(value))).collect()
+            let stable = |(name, value): (String, Value)| match value.as_str().filter(|_| name == "rerun") {
+                Some(command) => (name, golden::without_runner(command).into()),
+                None => (name, stable(value)),
+            };
+            fields.map(stable).collect()
         }
         value => value,
     }

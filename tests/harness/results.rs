@@ -164,7 +164,7 @@ fn a_failed_assertion_is_reported_with_its_line_and_all_nodes() {
         says(stopped, &["command line: /", "--peer-node=1:self"]);
         // The command line of a running node is not shown.
         assert!(running.contains("): running") && !running.contains("command line"), "{running}");
-        says(output, &["s 2 | hello from a node: about to fail"]);
+        says(output, &["s nodes[1] | hello from a node: about to fail"]);
     }
 }
 

@@ -20,9 +20,19 @@ fn fail(test: &str, folder: &Folder) -> (String, PathBuf) {
 async fn faults_and_frames_are_reported() {
     let (folder, again) = (Folder::new(), Folder::new());
     let (report, bundle) = fail("after_faults", &folder);
-    says(&report, &["(PEER_SEED=7)", "from to passed dropped overload n1 n2 3 5 0 n2 n3", "s isolate: n1"]);
-    says(&report, &["to the end loss 50 %: n2 <-> n3", "`cut: n1 -> n3, port 2380` met no traffic"]);
-    assert!(!report.contains("`isolate: n1` met no traffic"), "{report}");
+    says(
+        &report,
+        &[
+            "(PEER_SEED=7)",
+            "from to passed dropped overload nodes[0] nodes[1] 3 5 0 nodes[1] nodes[2]",
+            "s isolate: nodes[0]",
+        ],
+    );
+    says(
+        &report,
+        &["to the end loss 50 %: nodes[1] <-> nodes[2]", "`cut: nodes[0] -> nodes[2], port 2380` met no traffic"],
+    );
+    assert!(!report.contains("`isolate: nodes[0]` met no traffic"), "{report}");
     assert_eq!(text(bundle.join("network.txt")), text(fail("after_faults", &again).1.join("network.txt")));
 
     let timeline = text(bundle.join("timeline.jsonl"));
@@ -51,7 +61,9 @@ async fn a_flood_is_reported_as_overload() {
 
 #[peer_test(timetrap = "10m")]
 async fn a_pass_notes_a_fault_without_traffic() {
-    run(&mut suite("suite_network", &["passes_without_traffic"])).passed().says(&["`isolate: n1` met no traffic"]);
+    run(&mut suite("suite_network", &["passes_without_traffic"]))
+        .passed()
+        .says(&["`isolate: nodes[0]` met no traffic"]);
     run(&mut suite("suite_network", &["idle_fault_of_a_group"])).passed().says(&["port 2830` met no traffic"]);
 }
 

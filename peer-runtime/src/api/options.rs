@@ -94,6 +94,8 @@ pub struct StartOptions {
     pub(crate) turned_off: Vec<&'static str>,
     /// Distinguishes the peers of this process. The start sets it, and restarts keep it.
     pub(crate) serial: u64,
+    /// What the source of the test calls the peer. Only the harness sets it, and the start takes it out.
+    pub(crate) label: Option<Arc<str>>,
 }
 
 impl StartOptions {

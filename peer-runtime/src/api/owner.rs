@@ -20,12 +20,16 @@ pub(crate) trait PeerEvents: Send + Sync {
 }
 
 pub(crate) enum PeerEvent<'a> {
+    /// It is about to start, and has this label.
+    Labelled(&'a Arc<str>),
     /// It printed these bytes.
     Console(&'a [u8]),
     /// It prints nothing more.
     ConsoleEnd,
     /// A line for its console.
     Note(&'a str),
+    /// A line for its console about a fault that the test has injected.
+    Fault(&'a str),
     /// It sent a message; in a node, the origin sent one to it.
     Message(Message),
     /// The test has injected a fault that lasts.

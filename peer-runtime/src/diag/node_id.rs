@@ -17,11 +17,16 @@ impl NodeId {
     pub(crate) fn named(name: &str) -> Self {
         Self { name: name.into(), label: None }
     }
+
+    /// The label, or else the name.
+    pub(crate) fn shown(&self) -> &str {
+        self.label.as_ref().unwrap_or(&self.name)
+    }
 }
 
 /// Formats the label, or else the name, in backquotes.
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}`", self.label.as_ref().unwrap_or(&self.name))
+        write!(f, "`{}`", self.shown())
     }
 }

@@ -9,13 +9,14 @@ use super::sync_fault::SyncFault;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::diag::error::Error;
+use crate::diag::node_id::NodeId;
 use crate::process::client::{SpawnRequest, Spawned};
 
 #[derive(Clone)]
 pub(crate) enum Device {}
 
 impl Device {
-    pub(crate) fn new(_name: &str, _: &StartOptions, _: Arc<dyn Owner>) -> Result<Self, Error> {
+    pub(crate) fn new(_: &NodeId, _: &StartOptions, _: Arc<dyn Owner>) -> Result<Self, Error> {
         Err(Error::option("disk", true, "it needs the feature `faults` of `peer`, and Linux with the GNU C library"))
     }
 

@@ -133,8 +133,8 @@ pub(crate) enum Event {
     HookPassed { name: String },
     /// A test or a hook has been waiting for a long time for slots that other runs hold.
     UnitWaiting { name: String, kind: UnitKind, wait: Wait },
-    /// A line of output. Sent only if output is shown live.
-    Output { name: Arc<str>, line: String },
+    /// A line of output, with the label of its node. Sent only if output is shown live.
+    Output { name: Arc<str>, label: Option<Arc<str>>, line: String },
     /// This many lines of output were dropped here, because the reader was too slow.
     OutputDropped { lines: usize },
     /// A note about the test, hook or group `name`, or about the run if `name` is empty.
@@ -194,14 +194,14 @@ impl EventSink {
     /// Returns a callback that sends each line of output of the test or hook `name`.
     pub(crate) fn show(&self, name: &str) -> Show {
         let (sink, name) = (self.clone(), Arc::<str>::from(name));
-        Arc::new(move |line| {
+        Arc::new(move |label, line| {
             let queue = &sink.output;
             if queue.bytes.load(Ordering::Relaxed) > OUTPUT_QUEUE {
                 queue.dropped.fetch_add(1, Ordering::Relaxed);
                 return;
             }
             queue.bytes.fetch_add(line.len(), Ordering::Relaxed);
-            sink.send(Event::Output { name: Arc::clone(&name), line });
+            sink.send(Event::Output { name: Arc::clone(&name), label, line });
         })
     }
 }

@@ -17,7 +17,7 @@ use super::inject::Cluster;
 use super::player::{Finder, Player, error};
 use super::trial::{Played, Trial};
 use super::{file, settings};
-use crate::api::eventually::Look;
+use crate::api::look::Look;
 use crate::api::observation::Poller;
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::failure::{Failure, Result};

@@ -90,11 +90,12 @@ impl Cluster {
         if hit.is_empty() {
             return Ok(false);
         }
-        let names: Vec<_> = hit.iter().map(|node| node.label().to_owned()).collect();
+        let names: Vec<_> = hit.iter().map(|node| node.id().name.to_string()).collect();
+        let shown = hit.iter().map(|node| node.id().shown()).collect::<Vec<_>>().join(", ");
         let text = match target {
             Target::All => format!("{action} all"),
-            Target::Ranks(_) => format!("{}: {action}", names.join(", ")),
-            Target::Role(role) => format!("{}: {action} {role}", names.join(", ")),
+            Target::Ranks(_) => format!("{shown}: {action}"),
+            Target::Role(role) => format!("{shown}: {action} {role}"),
         };
         let band = FaultBand::begin(text, names);
         // The faults of a disk have their own bands.

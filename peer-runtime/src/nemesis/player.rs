@@ -11,10 +11,10 @@ use super::crashes;
 use super::inject::{Cluster, Losses};
 use super::schedule::{Step, Target, is_role};
 use super::trial::{Played, Trial};
-use crate::api::eventually::eventually;
 use crate::diag::caveat::Doubt;
 use crate::diag::error::{Error, ErrorKind};
 use crate::origin::Peer;
+use crate::scope::eventually;
 use crate::util::{io_thread, timeouts};
 
 /// How many operations of each history must succeed between two faults.

@@ -45,6 +45,10 @@ impl ScopeNetwork {
         Ok(NetworkReport::default())
     }
 
+    pub(crate) fn seed(&self) -> Option<u64> {
+        None
+    }
+
     pub(crate) async fn heal_at_end(&self) {}
 
     pub(crate) fn end(&self) {}

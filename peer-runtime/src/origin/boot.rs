@@ -158,7 +158,7 @@ pub(super) async fn begin(
 ) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
     let mut request = if is_restart { launch_spec.request_again() } else { SpawnRequest::clone(&launch_spec.request) };
     let begun = Instant::now();
-    let LaunchSpec { name, label, options, kind, .. } = launch_spec;
+    let LaunchSpec { name, id, options, kind, .. } = launch_spec;
     let node = first_name(options, name);
     let reservation = Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
     let connected = tokio::select! {
@@ -176,7 +176,7 @@ pub(super) async fn begin(
         None => node,
     };
     let listener = listen(options.connection, &node)?;
-    let mut directory = launch_spec.owner.planned_dir(label);
+    let mut directory = launch_spec.owner.planned_dir(&id.name);
     if let Some(host) = &host {
         directory = directory.map(|here| host.directory_for(&here));
         if options.own_dir {
@@ -207,7 +207,8 @@ pub(super) async fn begin(
     let (since, (life, orders)) = (Instant::now(), Life::new());
     let peer = Arc::new(Incarnation {
         identity: Identity {
-            name: Arc::clone(label),
+            name: Arc::clone(&id.name),
+            label: id.label.clone(),
             kind: *kind,
             options: Arc::clone(options),
             given: Arc::clone(&launch_spec.given),
@@ -224,7 +225,7 @@ pub(super) async fn begin(
             ..Link::default()
         },
         process: Arc::clone(&spawned.process),
-        console: Console::new(Arc::clone(label), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
+        console: Console::new(Arc::clone(&id.name), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
         pause: Default::default(),
         history: Default::default(),
         crash_site: Default::default(),
@@ -234,7 +235,7 @@ pub(super) async fn begin(
     if let Some(own_files::Kept { note, outdated }) = kept {
         peer.console.note(&note);
         if let Some(path) = outdated.filter(|_| is_restart) {
-            peer.event(PeerEvent::Caveat(Caveat::new(Doubt::FileNotCopied { node: label.to_string(), path })));
+            peer.event(PeerEvent::Caveat(Caveat::new(Doubt::FileNotCopied { node: id.name.to_string(), path })));
         }
     }
     let (waiter, result) = match &options.wait_boot {

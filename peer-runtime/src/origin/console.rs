@@ -101,9 +101,18 @@ impl Console {
 
     /// Adds a remark of the origin, which reports show between the lines of the peer.
     pub(super) fn note(&self, text: &str) {
+        self.remark(text, PeerEvent::Note(text));
+    }
+
+    /// Like [`note`](Self::note), for a fault that the test has injected.
+    pub(super) fn fault(&self, text: &str) {
+        self.remark(text, PeerEvent::Fault(text));
+    }
+
+    fn remark(&self, text: &str, event: PeerEvent<'_>) {
         let lines: String = text.lines().map(|line| format!("[peer] {line}\n")).collect();
         self.newest.lock().push(self.since.elapsed(), lines.as_bytes());
-        self.owner.event(&self.name, PeerEvent::Note(text));
+        self.owner.event(&self.name, event);
     }
 
     pub(super) fn tail(&self) -> Tail {

@@ -39,6 +39,8 @@ pub(crate) struct Snapshot {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
+    pub(crate) id: NodeId,
+    /// The full name, `name@host`.
     pub(crate) node: String,
     /// The process id, and the host if it is another machine.
     pub(crate) process: String,
@@ -153,7 +155,7 @@ impl Snapshot {
 
     /// Says how tracing may have changed its behaviour.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
-        Some(format!("`{}`: {}", self.name(), self.peer.process.tracing_remark()?))
+        Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
     }
 
     /// Whether it waits for other nodes.
@@ -181,12 +183,17 @@ impl Snapshot {
         }
     }
 
+    /// The moment that it shows.
+    pub(crate) fn at(&self) -> Instant {
+        self.at
+    }
+
     pub(crate) fn name(&self) -> &str {
         &self.peer.identity.name
     }
 
     pub(crate) fn id(&self) -> NodeId {
-        NodeId::named(self.name())
+        self.peer.identity.id()
     }
 
     pub(crate) fn node(&self) -> String {
@@ -224,6 +231,7 @@ pub(super) fn command_line(peer: &Incarnation) -> String {
 pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
     let host = address::other_host(peer).map(|host| format!(" on {host}")).unwrap_or_default();
     Description {
+        id: peer.identity.id(),
         node: peer.identity.node(),
         process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),
@@ -245,9 +253,14 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
 }
 
 impl Description {
+    /// The label, if it has one, and the full name.
+    pub(crate) fn title(&self) -> String {
+        self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
+    }
+
     /// The description without the output, and for a running peer without the command line.
     pub(crate) fn head(&self) -> String {
-        let Self { node, process, state, command_line, options, calls, last_err, barriers, .. } = self;
+        let Self { process, state, command_line, options, calls, last_err, barriers, .. } = self;
         let barriers = barriers.iter().map(|barrier| format!("  at barrier:   {barrier}\n"));
         let calls = calls.iter().map(|call| format!("  in call:      {call}\n"));
         let last_err = last_err.iter().map(|call| format!("  last `Err`:   {call}\n"));
@@ -255,7 +268,7 @@ impl Description {
         let options = if options == "{}" { String::new() } else { format!("  options:      {options}\n") };
         let command = if self.is_running { String::new() } else { format!("  command line: {command_line}\n") };
         let network = self.network.as_ref().map(|hint| format!("  network:      {hint}\n")).unwrap_or_default();
-        format!("{node} ({process}): {state}\n{doing}{command}{options}{network}")
+        format!("{} ({process}): {state}\n{doing}{command}{options}{network}", self.title())
     }
 }
 

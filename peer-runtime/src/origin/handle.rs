@@ -12,14 +12,15 @@ use tokio::sync::broadcast;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
-use super::labels::Labels;
 use super::location::Location;
 use super::own_files::Copied;
+use super::scoped_names::ScopedNames;
 use super::spool::Spool;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::Error;
+use crate::diag::node_id::NodeId;
 use crate::disk::Device;
 use crate::process::client::SpawnRequest;
 use crate::util::mutex::Mutex;
@@ -35,15 +36,15 @@ pub(crate) trait Adopter: Owner {
     /// Gives the peer an endpoint if the scope has a network, and refuses options that do not work there.
     fn place(&self, options: &mut StartOptions) -> Result<(), Error>;
 
-    fn labels(&self) -> &Labels;
+    fn names(&self) -> &ScopedNames;
 
-    /// The directory of the peer with this label, whether it exists or not. `None` if the scope has ended.
-    fn planned_dir(&self, label: &str) -> Option<PathBuf>;
+    /// The directory of the peer with this scoped name, whether it exists or not. `None` if the scope has ended.
+    fn planned_dir(&self, name: &str) -> Option<PathBuf>;
 
-    fn make_dir(&self, label: &str) -> Result<PathBuf, Error>;
+    fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Like [`make_dir`](Self::make_dir), by a path that leaves room for a Unix socket.
-    fn make_short_dir(&self, label: &str) -> Result<PathBuf, Error>;
+    fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Keeps `peer`, unless it already does. Fails if the scope has ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
@@ -53,8 +54,8 @@ pub(crate) trait Adopter: Owner {
 #[derive(Clone)]
 pub(super) struct LaunchSpec {
     pub(super) name: Arc<str>,
-    /// Its name in its scope: in the console, at barriers, and as a directory.
-    pub(super) label: Arc<str>,
+    /// Its name in its scope: in the console, at barriers, and as a directory. Also its label.
+    pub(super) id: NodeId,
     /// `None` on this machine.
     pub(super) location: Option<Location>,
     pub(super) kind: PeerKind,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::kind::PeerKind;
 use crate::api::options::{Shutdown, StartOptions};
+use crate::diag::node_id::NodeId;
 use crate::process::host::Stay;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::HALT;
@@ -15,8 +16,10 @@ use crate::util::timeouts::HALT;
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Identity {
-    /// The label of the peer: its name, with its host if another peer of the scope has the same name.
+    /// The name of the peer, with its host if another peer of the scope has the same name.
     pub(crate) name: Arc<str>,
+    /// What the source of the test calls it, such as `nodes[1]`.
+    pub(super) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
     /// The options in effect.
     pub(super) options: Arc<StartOptions>,
@@ -34,6 +37,10 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId { name: Arc::clone(&self.name), label: self.label.clone() }
+    }
+
     pub(crate) fn node(&self) -> String {
         self.node.lock().clone()
     }

@@ -56,7 +56,7 @@ impl Incarnation {
     pub(super) async fn kill(&self, operation: &str) -> bool {
         let was_running = !self.process.has_ended();
         if was_running {
-            self.console.note(&format!("killed by `{operation}`"));
+            self.console.fault(&format!("killed by `{operation}`"));
         }
         self.life.request(Request::Kill);
         self.life.wait_gone().await;

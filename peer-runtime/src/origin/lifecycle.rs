@@ -154,7 +154,7 @@ impl Peer {
         let current = self.current();
         check_alive(&current, "signal", true)?;
         address::check_here(&current, "signal")?;
-        current.console.note(&format!("`signal` sent {signal}"));
+        current.console.fault(&format!("`signal` sent {signal}"));
         current.life.request(Request::Signal(signal));
         Ok(())
     }
@@ -264,7 +264,7 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
         };
         match changed {
             Some(Ok(())) => {
-                current.console.note(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
+                current.console.fault(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
                 Ok(())
             }
             Some(Err(error)) => {

@@ -23,6 +23,7 @@ use crate::api::mailbox::Recipient;
 use crate::api::options::StartOptions;
 use crate::api::verdict::Observation;
 use crate::diag::error::Error;
+use crate::diag::node_id::NodeId;
 use crate::diag::state::PeerState;
 use crate::protocol::registry::RemoteFn;
 use crate::protocol::wire::message::Function;
@@ -255,7 +256,7 @@ impl Peer {
             let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
             return Err(Error::new(crate::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
-        self.handle.launch_spec().owner.make_short_dir(self.label())
+        self.handle.launch_spec().owner.make_short_dir(&self.id().name)
     }
 
     /// Returns the port with this name, from the `ports` of `#[peer_test]` or [of the start](StartOptions::ports). It
@@ -451,9 +452,9 @@ impl Peer {
         vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
     }
 
-    /// Its name in its scope, which has its host if another peer has the same name.
-    pub(crate) fn label(&self) -> &str {
-        &self.handle.launch_spec().label
+    /// Its label, and its name in its scope, which has its host if another peer has the same name.
+    pub(crate) fn id(&self) -> &NodeId {
+        &self.handle.launch_spec().id
     }
 
     #[cfg(feature = "faults")]

@@ -10,6 +10,7 @@ use super::kind::PeerKind;
 use super::location::Location;
 use super::{changed_options, erlang, own_files, release};
 use crate::api::options::StartOptions;
+use crate::api::owner::PeerEvent;
 use crate::diag::error::Error;
 use crate::disk::Device;
 use crate::process::launch;
@@ -33,15 +34,20 @@ pub(super) async fn first(
     // It is absolute now, and so stays the same if the origin changes its directory.
     given.current_dir.clone_from(&options.current_dir);
     let location = Location::of(&options);
-    let label = owner.labels().of(&name, location.as_ref());
+    // The label belongs to this peer, not to another one that starts with a clone of its options.
+    given.label = None;
+    let id = owner.names().of(&name, location.as_ref(), options.label.take());
+    if let Some(label) = &id.label {
+        owner.event(&id.name, PeerEvent::Labelled(label));
+    }
     if options.own_dir && options.on.is_none() {
-        options.current_dir = Some(owner.make_dir(&label)?);
+        options.current_dir = Some(owner.make_dir(&id.name)?);
     }
     let request = launch::request(&options)?;
     Ok(LaunchSpec {
-        disk: options.disk.then(|| Device::new(&label, &options, owner.clone())).transpose()?,
+        disk: options.disk.then(|| Device::new(&id, &options, owner.clone())).transpose()?,
         name: name.into(),
-        label,
+        id,
         location,
         kind: PeerKind::of(&options),
         repeatable: repeatable(&given, &options),

@@ -144,7 +144,7 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
         handle.revise(changed);
     }
     let (current, booted) = boot::begin(handle.launch_spec(), true).await?;
-    current.console.note(&format!("restarted by `{operation}`; the old os pid was {before}"));
+    current.console.fault(&format!("restarted by `{operation}`; the old os pid was {before}"));
     handle.replace(current);
     if let Err(error) = handle.adopt() {
         let current = peer.current();

@@ -25,14 +25,14 @@ pub(super) struct History {
 /// Something that a peer did, and for how long.
 #[derive(Clone, Debug)]
 pub(crate) struct Activity {
-    pub(super) kind: ActivityKind,
+    pub(crate) kind: ActivityKind,
     pub(super) name: Arc<str>,
     pub(crate) since: Instant,
     pub(crate) took: Duration,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(super) enum ActivityKind {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ActivityKind {
     Boot,
     Call,
     Cast,

@@ -12,8 +12,8 @@ use crate::util::lines;
 use crate::util::mutex::Mutex;
 use crate::util::name;
 
-/// Shows a line of the console at once, without waiting.
-pub(crate) type Show = Arc<dyn Fn(String) + Send + Sync>;
+/// Shows a line of the console at once, without waiting. It also receives the label of the node.
+pub(crate) type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
 /// How much memory the output takes that a test keeps in case it fails, in bytes.
 const KEPT: usize = 16 << 20;
@@ -31,6 +31,18 @@ pub(crate) struct Line {
     pub(crate) text: String,
     /// Whether it was shown at once, so that a report need not repeat it.
     pub(crate) is_shown: bool,
+    pub(crate) kind: LineKind,
+}
+
+/// Who wrote a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LineKind {
+    /// A peer printed it, or it is a part of a panic of the test.
+    Output,
+    /// A remark of this crate.
+    Note,
+    /// A remark of this crate about a fault that the test has injected.
+    Fault,
 }
 
 impl Line {
@@ -64,6 +76,8 @@ enum Sink {
 struct State {
     /// The beginning of an unfinished line, by node.
     partial: HashMap<String, Vec<u8>>,
+    /// The label of each node that has one.
+    labels: HashMap<String, Arc<str>>,
     panics: PrintedPanics,
     log: BoundedLog<Line>,
 }
@@ -79,8 +93,13 @@ impl Console {
 
     /// Shows lines in pieces of `longest` bytes, at least 4, and logs `kept` bytes.
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
-        let state = State { partial: HashMap::new(), panics: PrintedPanics::default(), log: BoundedLog::new(kept) };
+        let (partial, labels, panics) = Default::default();
+        let state = State { partial, labels, panics, log: BoundedLog::new(kept) };
         Self { since: Instant::now(), state: Mutex::new(state), sink: Sink::Log, longest }
+    }
+
+    pub(super) fn label(&self, node: &str, label: &Arc<str>) {
+        self.state.lock().labels.insert(node.to_owned(), Arc::clone(label));
     }
 
     /// Takes output of `node`, and shows the lines that it completes.
@@ -95,12 +114,12 @@ impl Console {
             while let Some((fitting, more @ [_, ..])) = text.split_at_checked(self.longest - line.len()) {
                 line.extend_from_slice(fitting);
                 let rest = line.split_off(lines::complete_characters(&line));
-                self.show(&mut state, node, &line);
+                self.show(&mut state, node, LineKind::Output, &line);
                 (line, text) = (rest, more);
             }
             line.extend_from_slice(text);
             if is_complete {
-                self.show(&mut state, node, &line);
+                self.show(&mut state, node, LineKind::Output, &line);
                 line.clear();
             }
         }
@@ -110,11 +129,19 @@ impl Console {
     }
 
     pub(super) fn note(&self, node: &str, text: &str) {
+        self.remark(node, LineKind::Note, text);
+    }
+
+    pub(super) fn fault(&self, node: &str, text: &str) {
+        self.remark(node, LineKind::Fault, text);
+    }
+
+    fn remark(&self, node: &str, kind: LineKind, text: &str) {
         // A program does not show its own name. In a node, the origin adds the name.
         let node = if matches!(self.sink, Sink::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.show(&mut state, node, format!("[peer] {line}").as_bytes());
+            self.show(&mut state, node, kind, format!("[peer] {line}").as_bytes());
         }
     }
 
@@ -122,14 +149,14 @@ impl Console {
     pub(super) fn flush_node(&self, node: &str) {
         let mut state = self.state.lock();
         if let Some(line) = state.partial.remove(node) {
-            self.show(&mut state, node, &line);
+            self.show(&mut state, node, LineKind::Output, &line);
         }
     }
 
     pub(crate) fn flush(&self) {
         let mut state = self.state.lock();
         for (node, line) in std::mem::take(&mut state.partial) {
-            self.show(&mut state, &node, &line);
+            self.show(&mut state, &node, LineKind::Output, &line);
         }
     }
 
@@ -156,7 +183,7 @@ impl Console {
         if dropped > 0 {
             let at = lines.first().map_or(self.since.elapsed(), |oldest| oldest.at);
             let text = format!("({dropped} earlier lines were dropped)");
-            lines.insert(0, Line { at, node: String::new(), text, is_shown: self.is_live() });
+            lines.insert(0, Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note });
         }
         lines
     }
@@ -180,7 +207,7 @@ impl Console {
         self.state.lock().partial.values().map(Vec::capacity).sum()
     }
 
-    fn show(&self, state: &mut State, node: &str, line: &[u8]) {
+    fn show(&self, state: &mut State, node: &str, kind: LineKind, line: &[u8]) {
         state.panics.line(node, line);
         match &self.sink {
             Sink::Stderr => {
@@ -191,9 +218,10 @@ impl Console {
             }
             Sink::Show(_) | Sink::Log => {
                 let text = String::from_utf8_lossy(line).into_owned();
-                let line = Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown: self.is_live() };
+                let line =
+                    Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown: self.is_live(), kind };
                 if let Sink::Show(show) = &self.sink {
-                    show(format!("{node} | {}", line.text));
+                    show(state.labels.get(node).cloned(), format!("{node} | {}", line.text));
                 }
                 let bytes = line.bytes() + OVERHEAD;
                 state.log.push(line, bytes);

@@ -15,14 +15,16 @@ use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
 use crate::api::verdict::Observation;
 use crate::diag::error::Error;
-use crate::origin::{Adopter, Handle, Labels, Peer};
+use crate::origin::{Adopter, Handle, Peer, ScopedNames};
 
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {
         match event {
+            PeerEvent::Labelled(label) => self.0.console.label(name, label),
             PeerEvent::Console(bytes) => self.0.console.printed(name, bytes),
             PeerEvent::ConsoleEnd => self.0.console.flush_node(name),
             PeerEvent::Note(text) => self.0.console.note(name, text),
+            PeerEvent::Fault(text) => self.0.console.fault(name, text),
             PeerEvent::Message(message) => {
                 if let Err(why) = route::deliver(&self.0.mailboxes, message) {
                     self.0.console.note(name, &why);
@@ -97,8 +99,8 @@ impl Adopter for Scope {
         self.network().place(options)
     }
 
-    fn labels(&self) -> &Labels {
-        &self.0.labels
+    fn names(&self) -> &ScopedNames {
+        &self.0.names
     }
 
     fn planned_dir(&self, name: &str) -> Option<PathBuf> {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::barriers::Barriers;
 use super::console::{Console, Line, Show};
 use super::incidents::Incidents;
+use super::lane::Lane;
 use super::panics::Panics;
 use super::peers::Peers;
 use super::printed_panics::PrintedPanic;
@@ -20,11 +21,12 @@ use crate::api::options::StartOptions;
 use crate::diag::caveat::Caveats;
 use crate::diag::error::{Error, ErrorKind};
 use crate::diag::fault_band::{BandSpan, FaultBand};
+use crate::diag::labels::Labels;
 use crate::diag::leak::Leak;
 use crate::diag::panic::Record;
 use crate::net::ScopeNetwork;
 use crate::node;
-use crate::origin::{self, Labels, Peer, Snapshot, Start};
+use crate::origin::{self, Peer, ScopedNames, Snapshot, Start};
 use crate::process::host::Stay;
 use crate::resources::Resources;
 use crate::util::bounded_log::BoundedLog;
@@ -69,7 +71,7 @@ pub struct Scope(pub(super) Arc<Shared>);
 pub(super) struct Shared {
     name: String,
     pub(super) peers: Arc<Peers>,
-    pub(super) labels: Labels,
+    pub(super) names: ScopedNames,
     pub(super) mailboxes: Arc<Mailboxes>,
     barriers: Arc<Barriers>,
     pub(super) console: Arc<Console>,
@@ -86,6 +88,7 @@ pub(super) struct Shared {
     comments: Mutex<BoundedLog<String>>,
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
+    lane: Lane,
     network: ScopeNetwork,
     panics: Panics,
     pub(super) resources: Arc<Resources>,
@@ -119,7 +122,7 @@ impl Scope {
         Self(Arc::new(Shared {
             name,
             peers,
-            labels: Labels::default(),
+            names: ScopedNames::default(),
             mailboxes,
             barriers,
             console: Arc::new(console),
@@ -134,6 +137,7 @@ impl Scope {
             comments: Mutex::new(BoundedLog::new(COMMENTS)),
             bands: Mutex::new(BoundedLog::new(BANDS)),
             attachments: Mutex::default(),
+            lane: Lane::default(),
             panics: Panics::new(),
             resources: Arc::new(resources),
         }))
@@ -188,6 +192,11 @@ impl Scope {
             peer.at_barriers(waits)
         };
         self.0.peers.snapshots().into_iter().map(with_waits).collect()
+    }
+
+    /// The labels of the peers that were started in the scope.
+    pub(crate) fn labels(&self) -> Labels {
+        Labels::new(self.0.names.all())
     }
 
     pub(crate) fn network(&self) -> &ScopeNetwork {
@@ -317,6 +326,11 @@ impl Scope {
             comments.insert(0, format!("({dropped} earlier comments were dropped)"));
         }
         comments
+    }
+
+    /// What the test itself has printed and tried.
+    pub(crate) fn lane(&self) -> &Lane {
+        &self.0.lane
     }
 
     pub(crate) fn add_band(&self, band: &FaultBand) {

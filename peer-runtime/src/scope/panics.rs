@@ -3,7 +3,7 @@
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
-use super::console::Line;
+use super::console::{Line, LineKind};
 use crate::diag::panic::{Frames, Record};
 use crate::util::bounded_log::BoundedLog;
 use crate::util::mutex::Mutex;
@@ -104,7 +104,7 @@ impl Panics {
         let mut lines = Vec::new();
         if let (1.., Some(oldest)) = (dropped, panics.first()) {
             let text = format!("({dropped} earlier panics were dropped)");
-            lines.push(Line { at: oldest.at, node: String::new(), text, is_shown: false });
+            lines.push(Line { at: oldest.at, node: String::new(), text, is_shown: false, kind: LineKind::Note });
         }
         lines.extend(panics.iter().filter(|panic| !panic.is_printed).flat_map(Panicked::lines));
         lines
@@ -125,6 +125,7 @@ impl Panicked {
         let backtrace = self.backtrace().unwrap_or_default();
         let backtrace = backtrace.lines().map(str::to_owned);
         let all = std::iter::once(head).chain(message).chain(backtrace);
-        all.map(|text| Line { at: self.at, node: String::new(), text, is_shown: false }).collect()
+        all.map(|text| Line { at: self.at, node: String::new(), text, is_shown: false, kind: LineKind::Output })
+            .collect()
     }
 }

@@ -147,8 +147,12 @@ impl Peers {
         self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
     }
 
+    /// The nodes of a test by rank, and then the other peers in the order of their starts.
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
-        self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect()
+        let mut all: Vec<_> = self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect();
+        // Labels differ only in their numbers, and a shorter number is smaller.
+        all.sort_by_key(|peer| peer.id().label.map_or((usize::MAX, None), |label| (label.len(), Some(label))));
+        all
     }
 
     pub(super) fn all(&self) -> Vec<Peer> {

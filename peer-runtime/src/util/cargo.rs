@@ -127,22 +127,55 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
 }
 
-/// The shell command that runs one test of this executable.
-#[cfg(feature = "faults")]
-pub(crate) fn test_command(test: &str, is_ignored: bool) -> String {
-    let target = name::of_program(&OWN);
-    let is_example = OWN.parent().is_some_and(|folder| folder.ends_with("examples"));
-    let runner = match env::var("CARGO_PKG_NAME").ok().zip(path_in("CARGO_MANIFEST_DIR")) {
-        Some((package, folder)) if !is_example => {
-            let is_test = |name: &String| {
-                [".rs", "/main.rs"].iter().any(|end| folder.join(format!("tests/{name}{end}")).exists())
-            };
-            let target = [target.to_string(), target.replace('_', "-")].into_iter().find(is_test);
-            format!("cargo test -p {package}{} --", target.map(|name| format!(" --test {name}")).unwrap_or_default())
-        }
-        _ => shlex::try_quote(&OWN.to_string_lossy()).unwrap_or_default().into_owned(),
+/// What cargo has recorded about the build of an executable.
+#[cfg(feature = "test")]
+#[derive(Debug, PartialEq)]
+pub(crate) struct Build {
+    pub(crate) package: String,
+    /// The flags that select its target, platform and features.
+    pub(crate) flags: Vec<String>,
+    /// The name of the directory of its profile.
+    pub(crate) profile: String,
+}
+
+/// Reads the fingerprint of a test executable. `None` if there is none, as in an archive of nextest.
+#[cfg(feature = "test")]
+pub(crate) fn build_of_test(program: &Path) -> Option<Build> {
+    let (profile, (_, hash)) = (profile_dir(program)?, program.file_name()?.to_str()?.rsplit_once('-')?);
+    let names = |folder: &Path| {
+        fs::read_dir(folder).into_iter().flatten().flatten().filter_map(|it| it.file_name().into_string().ok())
     };
-    format!("{runner}{} --exact {test}", if is_ignored { " --ignored" } else { "" })
+    let (units, suffix) = (profile.join(".fingerprint"), format!("-{hash}"));
+    let unit = names(&units).find(|unit| unit.ends_with(&suffix))?;
+    let file = names(&units.join(&unit)).find(|file| file.starts_with("test-") && file.ends_with(".json"))?;
+    let target = file.strip_prefix("test-")?.strip_suffix(".json")?;
+    let kinds = [("integration-test-", "--test"), ("bin-", "--bin"), ("example-", "--example"), ("bench-", "--bench")];
+    let mut flags = match kinds.iter().find_map(|(kind, flag)| Some([*flag, target.strip_prefix(kind)?])) {
+        Some(flags) => flags.to_vec(),
+        None => target.starts_with("lib-").then(|| vec!["--lib"])?,
+    };
+    if root(profile) != profile.parent() {
+        flags.extend(["--target", profile.parent()?.file_name()?.to_str()?]);
+    }
+    // Each list is JSON inside a string: `"features":"[\"a\", \"b\"]"`.
+    let fingerprint = fs::read_to_string(units.join(&unit).join(&file)).ok()?;
+    let list = |field: &str| {
+        let (list, _) = fingerprint.split_once(&format!("\"{field}\":\"["))?.1.split_once(']')?;
+        Some(list.split("\\\"").skip(1).step_by(2).collect::<Vec<_>>())
+    };
+    let (defaults, features): (Vec<_>, Vec<_>) = list("features")?.into_iter().partition(|name| *name == "default");
+    if defaults.is_empty() && list("declared_features")?.contains(&"default") {
+        flags.push("--no-default-features");
+    }
+    let features = features.join(",");
+    if !features.is_empty() {
+        flags.extend(["--features", &features]);
+    }
+    Some(Build {
+        package: unit.strip_suffix(&suffix)?.to_owned(),
+        flags: flags.into_iter().map(str::to_owned).collect(),
+        profile: profile.file_name()?.to_str()?.to_owned(),
+    })
 }
 
 /// Returns a warning if the program of a command line is older than one of its sources.
@@ -186,6 +219,34 @@ mod tests {
             assert_eq!(build_command(&target.join(program)), Some(format!("cargo build {flags}")));
         }
         assert_eq!(target_dir(Path::new("/opt/redis/deps/lua")), None);
+        fs::remove_dir_all(target).unwrap();
+    }
+
+    #[cfg(feature = "test")]
+    #[test]
+    fn the_fingerprint_of_a_test_names_its_package_target_and_features() {
+        let target = env::temp_dir().join(name::random_name("peer-cargo"));
+        let plain = r#"{"features":"[]","declared_features":"[]"}"#;
+        let chosen = r#"{"features":"[\"a\", \"b-c\"]","declared_features":"[\"a\", \"b-c\", \"default\"]"}"#;
+        fs::create_dir_all(target.join("ci")).unwrap();
+        for (hash, (profile, file, content, flags)) in [
+            ("debug", "test-lib-my_db", plain, "--lib"),
+            ("debug", "test-bin-my-db", plain, "--bin my-db"),
+            ("release", "test-integration-test-a-b", chosen, "--test a-b --no-default-features --features a,b-c"),
+            ("x86_64-unknown-linux-gnu/ci", "test-example-a", plain, "--example a --target x86_64-unknown-linux-gnu"),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let program = target.join(format!("{profile}/deps/a-{hash:016}"));
+            assert_eq!(build_of_test(&program), None);
+            let unit = target.join(format!("{profile}/.fingerprint/my-db-{hash:016}"));
+            fs::create_dir_all(&unit).unwrap();
+            fs::write(unit.join(format!("{file}.json")), content).unwrap();
+            let build = build_of_test(&program).unwrap();
+            assert_eq!((&*build.package, &*build.flags.join(" ")), ("my-db", flags));
+            assert!(profile.ends_with(&build.profile));
+        }
         fs::remove_dir_all(target).unwrap();
     }
 }

@@ -358,7 +358,7 @@ fn a_panic_in_the_background_heads_the_report() {
         for end in ["cast", "task"] {
             let before = report(end, backtrace).unwrap();
             assert!(before.contains("` panicked at tests/it/scope/causes.rs:"), "{before}");
-            says(before.lines().rev().nth(1).unwrap(), &["-driven_background-2-", ": compaction failed"]);
+            says(before.lines().rev().nth(1).unwrap(), &["`nodes[1]`", ": compaction failed"]);
         }
         assert_eq!(report("call", backtrace), None);
     }

@@ -4,5 +4,6 @@
 mod crashing;
 mod evidence;
 mod hanging;
+mod lanes;
 
 peer::main!();

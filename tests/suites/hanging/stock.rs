@@ -3,3 +3,4 @@
 
 mod evidence;
 mod hanging;
+mod lanes;

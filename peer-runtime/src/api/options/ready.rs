@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::kinds::Exec;
-use crate::api::eventually::Look;
+use crate::api::look::Look;
 
 mod check;
 mod url;

@@ -13,6 +13,7 @@ use super::image::Image;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::diag::error::{Error, ErrorKind};
+use crate::diag::node_id::NodeId;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
@@ -31,10 +32,10 @@ pub(crate) struct Device {
 
 impl Device {
     /// Creates the disk for the directory of a peer.
-    pub(crate) fn new(name: &str, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Self, Error> {
+    pub(crate) fn new(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Self, Error> {
         let directory = options.current_dir.clone().unwrap_or_default().canonicalize();
         let image = directory.and_then(|directory| Image::empty(&directory)).map_err(not_started)?;
-        let (faults, (jobs, inbox)) = (Faults::new(name, owner), mpsc::channel());
+        let (faults, (jobs, inbox)) = (Faults::new(peer, owner), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
         threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox)).map_err(not_started)?;
         Ok(Self { jobs, switches, is_fillable: options.fillable })

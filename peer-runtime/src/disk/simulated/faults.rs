@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::api::owner::{Owner, PeerEvent};
 use crate::diag::caveat::{Caveat, Doubt};
 use crate::diag::fault_band::FaultBand;
+use crate::diag::node_id::NodeId;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::util::timeouts::display;
@@ -33,6 +34,8 @@ pub(super) struct Switches {
 
 pub(super) struct Faults {
     peer: String,
+    /// Its label, or else its name.
+    shown: String,
     owner: Arc<dyn Owner>,
     pub(super) switches: Arc<Switches>,
     sync: Option<(SyncFault, FaultBand)>,
@@ -46,10 +49,11 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn new(peer: &str, owner: Arc<dyn Owner>) -> Self {
+    pub(super) fn new(peer: &NodeId, owner: Arc<dyn Owner>) -> Self {
         let (switches, remarked, no_sync, no_write, no_file) = Default::default();
         Self {
-            peer: peer.to_owned(),
+            peer: peer.name.to_string(),
+            shown: peer.shown().to_owned(),
             owner,
             switches,
             sync: None,
@@ -149,7 +153,7 @@ impl Faults {
     }
 
     fn begin(&self, text: &str) -> FaultBand {
-        let band = FaultBand::begin(format!("{}: {text}", self.peer), vec![self.peer.clone()]);
+        let band = FaultBand::begin(format!("{}: {text}", self.shown), vec![self.peer.clone()]);
         self.owner.event(&self.peer, PeerEvent::Band(&band));
         band
     }

@@ -98,6 +98,8 @@ pub struct Test {
     pub crashes: Crashes,
     /// What its parameters require.
     pub requires: &'static [Requirement],
+    /// The names of its parameters. That of a pattern is empty.
+    pub parameters: &'static [&'static str],
     /// How often it runs.
     pub repeat: Repeat,
     /// How often it runs again after a failure.
@@ -140,6 +142,7 @@ impl Test {
         leaks: Leaks::Report,
         crashes: Crashes::Fail,
         requires: &[],
+        parameters: &[],
         repeat: Repeat::ONCE,
         retries: 0,
         weight: None,
@@ -162,6 +165,13 @@ impl Test {
     /// Its path with the name of the crate, as remote functions are shown.
     pub(crate) fn whole_path(&self) -> String {
         format!("{}::{}", self.module, self.name)
+    }
+
+    /// What its source calls the node of this rank, such as `nodes[1]`.
+    pub(crate) fn label(&self, rank: usize) -> String {
+        let mut parameters = self.requires.iter().zip(self.parameters);
+        let nodes = parameters.find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
+        format!("{}[{rank}]", nodes.map_or("nodes", |(_, name)| name))
     }
 
     /// The runtime of its body. `has_inits` says whether hooks run there before the body.

@@ -104,7 +104,7 @@ impl Ranks {
             Ok(result) => match node::result(&result) {
                 Ok(()) => {
                     let node = &self.nodes[rank];
-                    return self.scope.barriers().rank_leaves(node.label(), &node.node());
+                    return self.scope.barriers().rank_leaves(&node.id().name, &node.node());
                 }
                 Err(mut error) => {
                     if let RankError::Panicked { panic, .. } = &mut error {
@@ -166,7 +166,7 @@ struct OwnBarriers(Scope);
 
 impl OwnBarriers {
     fn new(scope: &Scope, nodes: &[Peer]) -> Self {
-        scope.barriers().restrict(Some(nodes.iter().map(|node| node.label().to_owned()).collect()));
+        scope.barriers().restrict(Some(nodes.iter().map(|node| node.id().name.to_string()).collect()));
         Self(scope.clone())
     }
 }

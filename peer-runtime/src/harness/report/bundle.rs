@@ -8,9 +8,10 @@ use std::path::PathBuf;
 
 use self::summary::Summary;
 use self::timeline::Timeline;
-use super::render::nodes::{local, seconds};
+use super::render::nodes::seconds;
 use super::render::palette::Palette;
 use super::render::result::{Rendered, skip_reason};
+use super::render::short_names::local;
 use super::{json, plain};
 use crate::harness::bundle::{self, Bundle, Core, github, index};
 use crate::harness::declare::BodyError;
@@ -66,6 +67,7 @@ pub(super) fn of_exit(why: &str) {
             problem: Some(Problem::Returned(BodyError::other(why.to_owned()))),
             took: running.since.elapsed(),
             peers: Peers::of(scope),
+            labels: scope.labels(),
             output: scope.output(scope.outer(), false),
             comments: scope.comments(),
             directory: scope.directory(),

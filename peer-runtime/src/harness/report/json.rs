@@ -31,9 +31,10 @@ pub(super) fn print(message: &Message<'_>, terminal: &mut Terminal) {
             .with("slots", wait.slots)
             .with("of_slots", wait.of),
         Message::Event(Event::Interrupted) => Object::event("suite", "interrupted"),
-        Message::Event(Event::Output { name, line, .. }) => {
-            Object::event("output", "line").with("name", &**name).with("text", line.as_str())
-        }
+        Message::Event(Event::Output { name, label, line }) => Object::event("output", "line")
+            .with("name", &**name)
+            .with("text", line.as_str())
+            .with_some("label", label.as_deref()),
         Message::Event(Event::RunFinished(summary)) => run_finished(summary),
         Message::Event(_) | Message::Exit(_) => return,
         Message::Running { running, time, activity } => Object::event(kind(running.kind), "running")
@@ -54,14 +55,19 @@ fn some(texts: &[String]) -> Option<&[String]> {
 }
 
 /// A node of a running test.
-fn node_now(NodeActivity { name, state, doing }: &NodeActivity) -> Object<'_> {
-    Object::default().with("name", name.as_str()).with("state", state.as_str()).with("doing", doing.as_str())
+fn node_now(NodeActivity { name, label, state, doing }: &NodeActivity) -> Object<'_> {
+    Object::default()
+        .with("name", name.as_str())
+        .with_some("label", label.as_deref())
+        .with("state", state.as_str())
+        .with("doing", doing.as_str())
 }
 
 /// A node as it was when its test ended, and whether it belongs to a group.
 pub(super) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())
+        .with_some("label", node.id.label.as_deref())
         .with("state", node.state.as_str())
         .with_some("of_group", of_group.then_some(true))
         .with_some("barriers", some(&node.barriers))
@@ -108,6 +114,7 @@ fn unit_finished<'a>(result: &'a Rendered<'_>) -> Object<'a> {
         .with_some("barriers", some(&details.nodes.barriers))
         .with_some("directory", directory(details.directory))
         .with_some("bundle", directory(details.bundle.as_deref()))
+        .with_some("rerun", details.rerun.as_deref())
         .with("abandoned", !result.blocked.is_empty())
         .with("nodes", details.nodes.all().map(node_then).collect::<Vec<_>>())
         .with("output", details.lines().map(output_line).collect::<Vec<_>>())

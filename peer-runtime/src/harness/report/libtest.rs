@@ -15,12 +15,18 @@ use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
 use crate::harness::outcome::Problem;
 use crate::harness::settings;
-use crate::scope::Line;
-use crate::util::sanitize;
 use crate::util::timeouts::debugged;
+use crate::util::{sanitize, setting};
 
 fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
+}
+
+/// Libtest prints the reports on standard output, and colors its own lines there under these conditions.
+fn palette_of_reports() -> Palette {
+    let is_refused = setting::text("NO_COLOR").is_some() || has_argument(&["--color=never", "never"]);
+    let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
+    Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
 }
 
 /// Prints the events of one test on the thread that calls it.
@@ -53,8 +59,12 @@ impl Libtest {
     pub(crate) fn event(&mut self, event: Event) {
         match event {
             // Libtest may capture the other output.
-            Event::Output { line, .. } if debugged().is_some() => plain::print(&line),
-            Event::Output { line, .. } => self.print(Palette::colored_if(io::stderr().is_terminal()), &line),
+            Event::Output { label, line, .. } if debugged().is_some() => {
+                plain::print(&notes::live(label.as_deref(), &line))
+            }
+            Event::Output { label, line, .. } => {
+                self.print(Palette::colored_if(io::stderr().is_terminal()), &notes::live(label.as_deref(), &line))
+            }
             Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
             Event::Noted { name, note } => uncaptured::print_note(&name, &note),
             Event::UnitWaiting { name, kind, wait } => {
@@ -80,7 +90,7 @@ impl Libtest {
             last.output
                 .iter()
                 .filter(|line| !line.is_shown)
-                .map(Line::to_string)
+                .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
                 .for_each(|line| self.print(Palette::Plain, &line));
         }
         #[cfg(feature = "harness")]
@@ -108,7 +118,9 @@ impl Libtest {
             let page = result.details.bundle.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        self.print(Palette::Plain, &(result.cause_text() + &result.details.text(Palette::Plain)));
+        let palette = palette_of_reports();
+        let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
+        self.print(palette, &(cause + &result.details.text(palette)));
         let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
         match problem.map(Problem::innermost) {
             // Nextest takes the last panic message, with an `Error:` line only if that is directly before it.

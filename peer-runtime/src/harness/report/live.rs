@@ -29,7 +29,7 @@ pub(crate) fn sink() -> &'static EventSink {
 
 fn print(event: Event) {
     match event {
-        Event::Output { line, .. } => plain::print(&line),
+        Event::Output { label, line, .. } => plain::print(&notes::live(label.as_deref(), &line)),
         Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
         Event::Noted { name, note } => uncaptured::print_note(&name, &note),
         // Dropping the event answers a flush.

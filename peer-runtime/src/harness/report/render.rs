@@ -5,3 +5,4 @@ pub(super) mod nodes;
 pub(super) mod notes;
 pub(super) mod palette;
 pub(super) mod result;
+pub(super) mod short_names;

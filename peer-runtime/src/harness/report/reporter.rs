@@ -121,8 +121,10 @@ impl Reporter {
 
     fn event(&mut self, event: Event) {
         match event {
-            Event::Output { ref line, .. } => match self.lines {
-                Lines::Human(_) | Lines::LibtestJson(_) => self.terminal.print_error(line),
+            Event::Output { ref label, ref line, .. } => match self.lines {
+                Lines::Human(_) | Lines::LibtestJson(_) => {
+                    self.terminal.print_error(&notes::live(label.as_deref(), line))
+                }
                 Lines::Json => self.send(&Message::Event(&event)),
             },
             Event::OutputDropped { lines } => self.terminal.note(&notes::dropped(lines)),

@@ -79,7 +79,8 @@ pub(super) fn run(
     if let Some(Level { init: Some(init), .. }) = around.levels.get(passed.len()) {
         problem = problem.map(|problem| problem.in_init(init.path()));
     }
-    let outcome = AttemptOutcome { problem, took, peers: worker.take_peers(), ..AttemptOutcome::default() };
+    let (peers, labels) = (worker.take_peers(), scope.labels());
+    let outcome = AttemptOutcome { problem, took, peers, labels, ..AttemptOutcome::default() };
     let mut teardown = Teardown { test, around, worker, outcome, failed_at, abandoned: Vec::new() };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);

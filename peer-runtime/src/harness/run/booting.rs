@@ -65,6 +65,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         if let Some(configure) = test.member_options {
             options = configure(options, member).map_err(|failure| Problem::Returned(BodyError::of(failure)))?;
         }
+        options.label = Some(test.label(member.rank()).into());
         if !test.versions.is_empty() {
             options = options.release(test.versions[member.rank() % test.versions.len()]);
         }

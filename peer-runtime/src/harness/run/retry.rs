@@ -29,6 +29,7 @@ pub(super) fn run(
             attempts.push(AttemptOutcome {
                 problem: last.problem.clone(),
                 first_cause: last.first_cause.clone(),
+                labels: last.labels.clone(),
                 output: last.output[last.output.len().saturating_sub(LINES)..].to_vec(),
                 directory: last.directory.clone(),
                 blocked: last.blocked.clone(),

@@ -69,6 +69,9 @@ impl ScopeNetwork {
                 options.network = Some(Some(session.reserve()?));
             }
         }
+        if let (Some(session), Some(endpoint), Some(label)) = (self.session()?, options.endpoint(), &options.label) {
+            session.label(endpoint, label);
+        }
         Ok(())
     }
 
@@ -76,6 +79,11 @@ impl ScopeNetwork {
     pub(crate) fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
         let Ok(Some(session)) = self.session() else { return Ok(NetworkReport::default()) };
         session.report(has_failed).map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
+    }
+
+    /// The seed of its losses.
+    pub(crate) fn seed(&self) -> Option<u64> {
+        Some(self.session().ok()??.seed())
     }
 
     /// Heals the faults of the scope, so that its peers can stop in order.

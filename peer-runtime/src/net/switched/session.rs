@@ -24,6 +24,8 @@ pub(crate) struct Session {
     /// Otherwise a group around the scope owns the network.
     is_owner: bool,
     state: Mutex<State>,
+    /// The labels of the nodes of its scope, by host number.
+    labels: Mutex<BTreeMap<u8, Arc<str>>>,
 }
 
 #[derive(Debug, Default)]
@@ -40,12 +42,17 @@ struct State {
 
 impl Session {
     pub(super) fn owning(network: Arc<Network>) -> Arc<Self> {
-        Arc::new(Self { network, is_owner: true, state: Mutex::default() })
+        Arc::new(Self { network, is_owner: true, state: Mutex::default(), labels: Mutex::default() })
     }
 
     /// The session of a scope inside this one.
     pub(super) fn inner(&self) -> Arc<Self> {
-        Arc::new(Self { network: Arc::clone(&self.network), is_owner: false, state: Mutex::default() })
+        Arc::new(Self {
+            network: Arc::clone(&self.network),
+            is_owner: false,
+            state: Mutex::default(),
+            labels: Mutex::default(),
+        })
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -63,6 +70,18 @@ impl Session {
         })?;
         self.state.lock().hosts.insert(host);
         Ok(self.network.endpoint(host))
+    }
+
+    /// Lets reports call an endpoint by the label of its first node.
+    pub(super) fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
+        if endpoint.network == self.client().network {
+            self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
+        }
+    }
+
+    /// What reports call a host: the label of its node, or else its host name.
+    pub(crate) fn shown(&self, host: u8) -> String {
+        self.labels.lock().get(&host).map_or_else(|| Endpoint::name_of(host), ToString::to_string)
     }
 
     /// Changes the switch and the state together, unless the scope has ended.
@@ -136,8 +155,9 @@ impl Session {
         let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
         let mut report = NetworkReport { doubts: traffic::doubts(&traffic, &idle), ..NetworkReport::default() };
         if has_failed {
-            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.is_owner));
-            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX).into_bytes()));
+            let shown = |host| self.shown(host);
+            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.is_owner, &shown));
+            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX, &Endpoint::name_of).into_bytes()));
             report.files.push(("network.pcapng", self.network.ask(&Request::Capture)?));
         }
         Ok(report)

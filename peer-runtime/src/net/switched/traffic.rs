@@ -4,13 +4,15 @@ use std::collections::HashSet;
 use std::fmt::Display;
 
 use super::protocol::{Counts, Setup, Traffic};
-use crate::api::options::Endpoint;
 use crate::diag::caveat::Doubt;
 
 /// The file of the bundle with all pairs.
 pub(super) const FILE: &str = "network.txt";
 /// How many pairs a report lists: all of five nodes and their test.
 const PAIRS: usize = 30;
+
+/// Says what a table calls a host.
+type Shown<'a> = &'a dyn Fn(u8) -> String;
 
 /// `idle` are the faults that met no frame.
 pub(super) fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
@@ -21,18 +23,20 @@ pub(super) fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
     idle.chain((frames > 0).then_some(overload)).collect()
 }
 
-pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool) -> String {
+pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool, shown: Shown<'_>) -> String {
     let since = if is_own { "" } else { " since its group began" };
     if traffic.pairs.is_empty() {
         return format!("the network {subnet} carried no frames{since}");
     }
-    format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS).trim_end())
+    format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS, shown).trim_end())
 }
 
 /// A table of at `most` so many pairs. Those that have lost frames have precedence.
-pub(super) fn table(traffic: &Traffic, most: usize) -> String {
+pub(super) fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
+    let hosts = traffic.pairs.keys().flat_map(|(from, to)| [from, to]).chain(traffic.unread.keys());
+    let width = hosts.map(|host| shown(*host).chars().count()).fold(5, usize::max);
     let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {
-        format!("  {from:<5} {to:<5} {passed:>9} {dropped:>9} {overload:>9}\n")
+        format!("  {from:<width$} {to:<width$} {passed:>9} {dropped:>9} {overload:>9}\n")
     };
     let mut pairs: Vec<_> = traffic.pairs.iter().collect();
     pairs.sort_by_key(|(_, counts)| counts.dropped + counts.overload == 0);
@@ -40,10 +44,10 @@ pub(super) fn table(traffic: &Traffic, most: usize) -> String {
     pairs.sort_by_key(|(pair, _)| **pair);
     let mut text = row("from", "to", [&"passed", &"dropped", &"overload"]);
     for ((from, to), Counts { passed, dropped, overload }) in pairs {
-        text += &row(&Endpoint::name_of(*from), &Endpoint::name_of(*to), [passed, dropped, overload]);
+        text += &row(&shown(*from), &shown(*to), [passed, dropped, overload]);
     }
     for (from, frames) in &traffic.unread {
-        text += &row(&Endpoint::name_of(*from), "any", [&"", &"", frames]);
+        text += &row(&shown(*from), "any", [&"", &"", frames]);
     }
     if traffic.pairs.len() > most {
         text += &format!("  {FILE} in the bundle has all {} pairs\n", traffic.pairs.len());

@@ -38,7 +38,7 @@ pub(in crate::origin) async fn prepare(
     listener: Option<&Listener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
-    let LaunchSpec { name, label, options, .. } = launch_spec;
+    let LaunchSpec { name, id, options, .. } = launch_spec;
     let is_control = options.connection == Connection::Distribution;
     let erlang = options.erlang.as_ref();
     let is_here = launch::erlang::launcher(options).is_none();
@@ -59,7 +59,7 @@ pub(in crate::origin) async fn prepare(
         *request = Start { name, ..Start::default() }.request(request);
         return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
     }
-    let directory = launch_spec.owner.make_dir(label)?;
+    let directory = launch_spec.owner.make_dir(&id.name)?;
     // That of an earlier process stays.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
     let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();

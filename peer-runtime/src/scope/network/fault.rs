@@ -81,6 +81,12 @@ impl Operation {
         Ok(all)
     }
 
+    /// The sides as reports show them: `nodes[0] nodes[1] | n3`.
+    pub(super) fn names(&self, sides: &[Hosts], between: &str) -> String {
+        let names = |side: &Hosts| side.iter().map(|host| self.session.shown(*host)).collect::<Vec<_>>().join(" ");
+        sides.iter().map(names).collect::<Vec<_>>().join(between)
+    }
+
     /// Reports show `text` as a band over the peers on `hosts`.
     pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
         let Self { name, scope, session } = self;
@@ -91,10 +97,4 @@ impl Operation {
 
 pub(super) fn union(sides: &[Hosts]) -> Hosts {
     sides.iter().flatten().copied().collect()
-}
-
-/// The host names of the sides: `n1 n2 | n3`.
-pub(super) fn names(sides: &[Hosts], between: &str) -> String {
-    let names = |side: &Hosts| side.iter().copied().map(Endpoint::name_of).collect::<Vec<_>>().join(" ");
-    sides.iter().map(names).collect::<Vec<_>>().join(between)
 }

@@ -94,7 +94,7 @@ impl Link {
             None => String::new(),
         };
         rule.sides = operation.hosts(&sides, !rule.effect.is_cut)?;
-        let between = fault::names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
+        let between = operation.names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
         let (text, hosts) = (format!("{}: {between}{port}", rule.effect), fault::union(&rule.sides));
         operation.inject(rule, text, hosts).await
     }

@@ -118,7 +118,7 @@ impl Net {
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
         let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
-        let (text, isolated) = (format!("isolate: {}", fault::names(&sides, "")), fault::union(&sides));
+        let (text, isolated) = (format!("isolate: {}", operation.names(&sides, "")), fault::union(&sides));
         sides.push(NODES.filter(|host| !isolated.contains(host)).collect());
         operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, isolated).await
     }
@@ -138,7 +138,7 @@ impl Net {
             return Err(operation.invalid("it needs at least two sides").hint("`isolate` takes one side"));
         }
         let sides = operation.hosts(&sides, false)?;
-        let (text, hosts) = (format!("partition: {}", fault::names(&sides, " | ")), fault::union(&sides));
+        let (text, hosts) = (format!("partition: {}", operation.names(&sides, " | ")), fault::union(&sides));
         operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, hosts).await
     }
 
@@ -163,7 +163,7 @@ impl Net {
     pub async fn reset(&self, one: impl Endpoints, other: impl Endpoints) -> Result<usize, Error> {
         let operation = self.operation("reset");
         let sides = operation.hosts(&[one.__endpoints(), other.__endpoints()], true)?;
-        let text = format!("reset: {}", fault::names(&sides, " <-> "));
+        let text = format!("reset: {}", operation.names(&sides, " <-> "));
         let (connections, band) = operation.session.reset(Rule { sides, ..Rule::default() }, text).await?;
         operation.scope.add_band(&band);
         Ok(connections)

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crate::api::eventually::Look;
+use crate::api::look::Look;
 use crate::util::{io_thread, threads};
 
 /// One call of the closure. The error is the text of its result.

@@ -9,8 +9,8 @@ use crate::harness::bundle::{self, Core, FileEntry, sources};
 use crate::harness::outcome::{AttemptOutcome, FirstCause, Problem};
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
-use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::{Earlier, Rendered};
+use crate::harness::report::render::short_names::local;
 use crate::origin::Footprint;
 use crate::stacks::{NodeStacks, Stack};
 use crate::util::sanitize;
@@ -34,9 +34,11 @@ impl Summary<'_> {
         let Self { result, last, .. } = self;
         let (finished, details, stacks) = (result.finished, &result.details, last.peers.stacks.nodes());
         let started = SystemTime::now() - last.peers.since.map_or(last.took, |since| since.elapsed());
+        let short_names = details.short_names();
         let nodes = details.nodes.all().map(|(node, of_group)| {
             let own = stacks.iter().find(|stacks| node.is_running && stacks.node == local(&node.node));
             json::node_then((node, of_group))
+                .with("short_name", short_names.get(&node.id.name).to_owned())
                 .with("command_line", node.command_line.as_str())
                 .with_some("crash", node.crash.as_deref().map(plain))
                 .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
@@ -61,6 +63,7 @@ impl Summary<'_> {
             .with("cause", plain(result.cause_text().trim_end()))
             .with_some("first_cause", last.first_cause.as_ref().map(|cause| self.first_cause(cause)))
             .with_some("location", location.as_deref())
+            .with_some("rerun", details.rerun.as_deref())
             .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
             .with("barriers", &*details.nodes.barriers)
             .with_all("earlier", result.earlier.iter().map(earlier))
@@ -77,7 +80,7 @@ impl Summary<'_> {
 
     fn first_cause<'a>(&self, cause: &'a FirstCause) -> Object<'a> {
         Object::default()
-            .with("text", plain(&cause.what))
+            .with("text", plain(&self.last.labels.apply(&cause.what)))
             .with_some("node", cause.node())
             .with_some("location", cause.locations().first().copied())
             .with_some("at", cause.before.map(|before| self.failed_at.saturating_sub(before).as_secs_f64()))
@@ -86,7 +89,10 @@ impl Summary<'_> {
     /// The source code at the locations of the cause, then at those of the stacks.
     fn sources<'a>(&'a self, failure: Option<&'a str>, stacks: &'a [NodeStacks]) -> Vec<Object<'a>> {
         // The same path means another file in an older release, or in an installed program.
-        let is_ours = |text: &str| !self.nodes.iter().any(|node| !node.is_of_workspace && text.contains(&node.name));
+        let foreign = self.nodes.iter().filter(|node| !node.is_of_workspace);
+        let foreign: Vec<_> =
+            foreign.flat_map(|node| [Some(&*node.name), self.last.labels.of(&node.name)]).flatten().collect();
+        let is_ours = |text: &str| !foreign.iter().any(|name| text.contains(name));
         let nodes = self.result.details.nodes.all().filter(|(node, _)| is_ours(&node.node));
         let crashes = nodes.flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
         let cause = self.result.cause.iter().filter(|cause| is_ours(cause));

@@ -1,21 +1,23 @@
-//! `timeline.jsonl`: what the nodes printed and did, in one order. `docs/src/formats.md` documents the fields.
+//! `timeline.jsonl`: what the test and its nodes printed and did, in one order. `docs/src/formats.md` documents the fields.
 
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
+use crate::diag::foreign::log_lines;
+use crate::diag::labels::Labels;
 use crate::harness::bundle::sources;
 use crate::harness::outcome::AttemptOutcome;
 use crate::harness::report::object::Object;
-use crate::harness::report::render::nodes::local;
+use crate::harness::report::render::nodes::is_error;
 use crate::harness::report::render::result::Rendered;
-use crate::origin::Footprint;
+use crate::harness::report::render::short_names::local;
+use crate::origin::{ActivityKind, Footprint, Snapshot};
+use crate::scope::lane::{Attempts, Entry};
+use crate::scope::{Line, LineKind};
 use crate::util::sanitize;
 
 /// The version of both JSON files of a bundle. New fields and kinds do not change it.
 pub(super) const VERSION: u32 = 1;
-
-/// The note of an injected fault names its function.
-const FAULTS: [&str; 5] = ["by `kill`", "by `pause`", "by `resume`", "by `restart`", "`signal` sent"];
 
 pub(super) struct Timeline<'a> {
     /// Like all times, counted from the start of the attempt.
@@ -31,6 +33,15 @@ struct Event<'a> {
     nodes: Option<&'a [String]>,
     kind: &'static str,
     text: Cow<'a, str>,
+    /// Whether a line of output reports an error.
+    is_error: bool,
+}
+
+impl<'a> Event<'a> {
+    /// An event of the test itself.
+    fn new(at: Duration, kind: &'static str, text: impl Into<Cow<'a, str>>) -> Self {
+        Self { at, took: None, node: "", nodes: None, kind, text: text.into(), is_error: false }
+    }
 }
 
 impl<'a> Timeline<'a> {
@@ -41,56 +52,31 @@ impl<'a> Timeline<'a> {
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();
         for (peer, (node, _)) in last.peers.listed().zip(result.details.nodes.all()) {
-            let activities = peer.activities(since);
-            let last_end = activities.iter().rposition(|activity| activity.to_string().starts_with("down"));
-            for (number, activity) in activities.into_iter().enumerate() {
-                let text = activity.to_string();
-                let kind = ["boot", "call", "cast", "barrier", "crash", "down"]
-                    .into_iter()
-                    .find(|kind| text.starts_with(kind));
-                let (kind, text) = match (kind, &node.crash) {
-                    (_, Some(why)) if last_end == Some(number) => ("crash", format!("crashed: {why}")),
-                    (kind, _) => (kind.unwrap_or("note"), text),
-                };
-                let took = matches!(kind, "boot" | "call" | "barrier").then_some(activity.took);
-                let at = activity.since.saturating_duration_since(since);
-                events.push(Event { at, took, node: peer.name(), nodes: None, kind, text: text.into() });
-            }
+            events.extend(activities(peer, node.crash.as_deref(), since));
         }
-        let mark = |at, kind, text| Event { at, took: None, node: "", nodes: None, kind, text };
         for band in &last.peers.bands {
-            let begin = mark(band.at, "band", band.text.as_str().into());
-            events.push(Event { took: Some(band.took), nodes: Some(&band.nodes), ..begin });
+            events.push(Event {
+                took: Some(band.took),
+                nodes: Some(&band.nodes),
+                ..Event::new(band.at, "band", &band.text)
+            });
             if band.is_healed {
-                events.push(mark(band.at + band.took, "healed", format!("healed: {}", band.text).into()));
+                events.push(Event::new(band.at + band.took, "healed", format!("healed: {}", band.text)));
             }
         }
         let dropped = last.output.len() - result.details.output.len();
         if dropped > 0 {
-            events.push(mark(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out").into()));
+            events.push(Event::new(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out")));
         }
-        // The report does not name panics that were caught or expected.
-        let is_reported_panic = |line: &str| {
-            let location = line.split_once("panicked at ").and_then(|(_, rest)| sources::locations(rest).next());
-            let mut reported = result.cause.iter().chain(&result.details.comments);
-            location.is_some_and(|location| reported.any(|text| text.contains(location)))
-        };
-        for line in result.details.output {
-            let kind = match line.text.strip_prefix("[peer] ") {
-                Some(note) if FAULTS.iter().any(|fault| note.contains(fault)) => "fault",
-                _ if is_reported_panic(&line.text) => "panic",
-                Some(_) => "note",
-                None => "output",
-            };
-            events.push(Event { node: local(&line.node), ..mark(line.at, kind, line.text.as_str().into()) });
-        }
-        events.push(mark(failed_at, "failure", result.headline.as_str().into()));
+        events.extend(result.details.output.iter().map(|line| output(line, result)));
+        events.extend(last.lane.iter().map(|entry| of_test(entry, since, &last.labels)));
+        events.push(Event::new(failed_at, "failure", &result.headline));
         events.sort_by_key(|event| event.at);
         Self { failed_at, events }
     }
 
     pub(super) fn json(&self) -> String {
-        let line = |Event { at, took, node, nodes, kind, text }: &Event<'_>| {
+        let line = |Event { at, took, node, nodes, kind, text, is_error }: &Event<'_>| {
             Object::default()
                 .with("version", VERSION)
                 .with("at", at.as_secs_f64())
@@ -99,8 +85,70 @@ impl<'a> Timeline<'a> {
                 .with("text", &*sanitize::text(text))
                 .with_some("took", took.map(|took| took.as_secs_f64()))
                 .with_some("nodes", *nodes)
+                .with_some("error", is_error.then_some(true))
                 .line()
         };
         self.events.iter().map(line).collect()
+    }
+}
+
+/// What a peer did. `crash` says why its last process crashed, if it did.
+fn activities<'a>(peer: &'a Snapshot, crash: Option<&str>, since: Instant) -> Vec<Event<'a>> {
+    let activities = peer.activities(since);
+    let last_end = activities.iter().rposition(|activity| activity.kind == ActivityKind::End);
+    let mut events = Vec::new();
+    for (number, activity) in activities.iter().enumerate() {
+        let (kind, lasts) = match activity.kind {
+            ActivityKind::Boot => ("boot", true),
+            ActivityKind::Call => ("call", true),
+            ActivityKind::Barrier => ("barrier", true),
+            ActivityKind::Cast => ("cast", false),
+            ActivityKind::Crash => ("crash", false),
+            ActivityKind::End => ("down", false),
+        };
+        let at = activity.since.saturating_duration_since(since);
+        let event = match crash.filter(|_| last_end == Some(number)) {
+            Some(why) => Event::new(at, "crash", format!("crashed: {why}")),
+            None => Event::new(at, kind, activity.to_string()),
+        };
+        events.push(Event { took: lasts.then_some(activity.took), node: peer.name(), ..event });
+    }
+    events
+}
+
+/// A line of the console.
+fn output<'a>(line: &'a Line, result: &Rendered<'_>) -> Event<'a> {
+    // The report does not name panics that were caught or expected.
+    let is_reported_panic = || {
+        let location = line.text.split_once("panicked at ").and_then(|(_, rest)| sources::locations(rest).next());
+        let mut reported = result.cause.iter().chain(&result.details.comments);
+        location.is_some_and(|location| reported.any(|text| text.contains(location)))
+    };
+    let kind = match line.kind {
+        LineKind::Fault => "fault",
+        _ if is_reported_panic() => "panic",
+        LineKind::Note => "note",
+        LineKind::Output => "output",
+    };
+    Event { node: local(&line.node), is_error: is_error(line), ..Event::new(line.at, kind, &line.text) }
+}
+
+/// What the test itself did.
+fn of_test<'a>(entry: &'a Entry, since: Instant, labels: &Labels) -> Event<'a> {
+    let time = |at: &Instant| at.saturating_duration_since(since);
+    match entry {
+        Entry::Line { at, text } => {
+            Event { is_error: log_lines::is_error(&sanitize::text(text)), ..Event::new(time(at), "output", text) }
+        }
+        Entry::Dropped { at, lines } => {
+            Event::new(time(at), "note", format!("[peer] the first {lines} lines of the test are left out"))
+        }
+        Entry::Attempts(Attempts { location, first, last, begun, ended, failure, .. }) => {
+            let which = if first == last { format!("attempt {first}") } else { format!("attempts {first} to {last}") };
+            let result =
+                failure.as_ref().map_or_else(|| "succeeded".to_owned(), |why| format!("failed: {}", labels.apply(why)));
+            let text = format!("`eventually` at {location}, {which} {result}");
+            Event { took: Some(*ended - *begun), ..Event::new(time(begun), "eventually", text) }
+        }
     }
 }

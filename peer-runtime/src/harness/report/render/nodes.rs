@@ -5,10 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::palette::Palette;
+use super::short_names::{ShortNames, local};
 use crate::diag::fault_band::BandSpan;
+use crate::diag::foreign::log_lines;
+use crate::diag::labels::Labels;
 use crate::harness::outcome::{FunctionPlace, Peers};
 use crate::origin::{Description, Snapshot};
-use crate::scope::Line;
+use crate::scope::{Line, LineKind};
+use crate::util::sanitize;
 
 /// How many bands a text report lists, the newest ones.
 const BANDS: usize = 30;
@@ -80,6 +84,11 @@ pub(crate) struct Details<'a> {
     pub(crate) output: &'a [Line],
     /// Whether the report repeats what was shown live. Only that of a bundle does.
     pub(crate) repeats: bool,
+    pub(crate) labels: Labels,
+    /// When the attempt failed, counted from its start.
+    pub(crate) failed_at: Option<Duration>,
+    /// The shell command that runs the test again.
+    pub(crate) rerun: Option<String>,
 }
 
 impl<'a> Details<'a> {
@@ -90,7 +99,14 @@ impl<'a> Details<'a> {
     }
 
     pub(crate) fn text(&self, palette: Palette) -> String {
-        self.facts(palette) + &self.timeline(palette)
+        let rerun = self.rerun.as_ref().map(|command| format!("\nrerun: {command}\n")).unwrap_or_default();
+        self.facts(palette) + &self.timeline(palette) + &rerun
+    }
+
+    /// What the column of the output calls each node.
+    pub(crate) fn short_names(&self) -> ShortNames<'_> {
+        let nodes = self.nodes.all().map(|(node, _)| &*node.id.name);
+        ShortNames::of(nodes.chain(self.lines().map(|line| line.node.as_str())), &self.labels)
     }
 
     /// Renders everything but the timeline.
@@ -136,14 +152,14 @@ impl<'a> Details<'a> {
         }
         let plural = if nodes.len() == 1 { "" } else { "s" };
         let _ = writeln!(text, "\n{} node{plural}{whose}:", nodes.len());
-        let labels = Labels::of(self);
+        let names = self.short_names();
         for node in nodes {
             // A node that is down shows its last output here, unless the timeline contains its output.
             let has_lines = self.lines().any(|line| local(&line.node) == local(&node.node));
             let whole = if has_lines || node.is_running { node.head() } else { node.to_string() };
-            let rest = whole.strip_prefix(node.node.as_str()).unwrap_or(&whole);
-            text.push_str(&labels.paint(&node.node, &node.node, palette));
-            text.push_str(rest);
+            let title = node.title();
+            text.push_str(&names.paint(&node.id.name, &title, palette));
+            text.push_str(whole.strip_prefix(&title).unwrap_or(&whole));
         }
     }
 
@@ -152,96 +168,33 @@ impl<'a> Details<'a> {
         if self.lines().next().is_none() {
             return String::new();
         }
-        let labels = Labels::of(self);
+        let names = self.short_names();
         let of_nodes = self.lines().any(|line| !line.node.is_empty());
         let mut text = format!("\noutput of {}:\n", if of_nodes { "all nodes" } else { "the test itself" });
+        let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
+        let mark = |at| format!("{} {}\n", time(at), palette.bad("---- the failure ----"));
+        let mut failed_at = self.failed_at;
         for line in self.lines() {
-            let at = palette.dim(format_args!("{:>9}", seconds(line.at)));
+            text.extend(failed_at.take_if(|at| *at < line.at).map(mark));
+            // A line that has colors keeps them.
+            let is_red = palette == Palette::Colored && !line.text.contains('\u{1b}') && is_error(line);
+            let said = if is_red { &palette.bad(&line.text) } else { &line.text };
             let _ = match &*line.node {
-                "" => writeln!(text, "{at} {}", line.text),
-                node => writeln!(text, "{at} {}| {}", labels.column(node, palette), line.text),
+                "" => writeln!(text, "{} {said}", time(line.at)),
+                node => writeln!(text, "{} {}| {said}", time(line.at), names.column(node, palette)),
             };
         }
+        text.extend(failed_at.map(mark));
         text
     }
+}
+
+/// Whether a node reports an error in this line.
+pub(crate) fn is_error(line: &Line) -> bool {
+    line.kind == LineKind::Output && log_lines::is_error(&sanitize::text(&line.text))
 }
 
 /// A time as all reports show it: `1.234s`.
 pub(crate) fn seconds(duration: Duration) -> String {
     format!("{:.3}s", duration.as_secs_f64())
-}
-
-/// The name of each node, and the part that distinguishes it from the others. The position decides the color.
-#[derive(Debug)]
-struct Labels<'a>(Vec<(&'a str, String)>);
-
-impl<'a> Labels<'a> {
-    fn of(details: &'a Details<'_>) -> Self {
-        let nodes = details.nodes.all().map(|(node, _)| node.node.as_str());
-        let mut names: Vec<&str> = Vec::new();
-        for name in nodes.chain(details.lines().map(|line| line.node.as_str())).map(local) {
-            if !name.is_empty() && !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        let short = distinguishing(&names);
-        Self(names.into_iter().zip(short).collect())
-    }
-
-    /// Paints text in the color of its node.
-    fn paint(&self, node: &str, text: &str, palette: Palette) -> String {
-        let number = self.0.iter().position(|(name, _)| *name == local(node));
-        number.map_or_else(|| text.to_owned(), |number| palette.node(number, text))
-    }
-
-    /// The short name, padded to the longest one and a space. Empty if there is only one node.
-    fn column(&self, node: &str, palette: Palette) -> String {
-        if self.0.len() == 1 {
-            return String::new();
-        }
-        let width = self.0.iter().map(|(_, short)| short.chars().count()).max().unwrap_or_default();
-        let short = self.0.iter().find(|(name, _)| *name == local(node)).map_or(node, |(_, short)| short);
-        self.paint(node, &format!("{short:<width$} "), palette)
-    }
-}
-
-/// A name without its host, which is not known while a node boots.
-pub(crate) fn local(name: &str) -> &str {
-    name.split_once('@').map_or(name, |(local, _)| local)
-}
-
-/// Removes from each name the first and the last words that all names share. Keeps the whole names if that leaves
-/// nothing of one.
-fn distinguishing(names: &[&str]) -> Vec<String> {
-    let words: Vec<Vec<&str>> = names.iter().map(|name| name.split('-').collect()).collect();
-    let whole = || names.iter().map(|name| (*name).to_owned()).collect();
-    let (Some(first), 2..) = (words.first(), names.len()) else {
-        return whole();
-    };
-    let shortest = words.iter().map(Vec::len).min().unwrap_or_default();
-    let common = |same: &dyn Fn(&[&str], usize) -> bool| {
-        (0..shortest).take_while(|at| words.iter().all(|words| same(words, *at))).count()
-    };
-    let before = common(&|words, at| words[at] == first[at]);
-    let behind = common(&|words, at| words[words.len() - 1 - at] == first[first.len() - 1 - at]);
-    if before + behind >= shortest {
-        return whole();
-    }
-    words.iter().map(|words| words[before..words.len() - behind].join("-")).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_cut_to_what_distinguishes_them() {
-        let short = |names: &[&str]| distinguishing(names);
-        assert_eq!(short(&["suite-elects-1-4711", "suite-elects-12-4711"]), ["1", "12"]);
-        assert_eq!(short(&["db-a", "db-b-c"]), ["a", "b-c"]);
-        assert_eq!(short(&["db", "db-2"]), ["db", "db-2"]);
-        assert_eq!(short(&["a-1", "a-1-1"]), ["a-1", "a-1-1"]);
-        assert_eq!(short(&["alone-1"]), ["alone-1"]);
-        assert!(short(&[]).is_empty());
-    }
 }

@@ -1,11 +1,12 @@
 //! The texts of notes, and of tests and hooks that run for a long time.
 
 use std::fmt::Write;
+use std::sync::Arc;
 
 use crate::harness::declare::Hook;
 use crate::harness::event::{Note, Running, UnitKind};
 use crate::harness::outcome::Blocked;
-use crate::origin::Snapshot;
+use crate::origin::{Description, Snapshot};
 use crate::scope::Scope;
 use crate::util::timeouts;
 
@@ -29,6 +30,11 @@ pub(crate) fn blocked(Blocked { hook, after }: &Blocked) -> String {
     let thread = hook.as_ref().map_or_else(|| "its thread".to_owned(), |hook| format!("the thread of `{hook}`"));
     let after = timeouts::display(*after);
     format!("{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes")
+}
+
+/// A line of output that is shown at once. It keeps the name, since tests that run at the same time have equal labels.
+pub(crate) fn live(label: Option<&str>, line: &str) -> String {
+    label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
 }
 
 /// Says how many lines of output were dropped.
@@ -68,6 +74,7 @@ pub(crate) struct Activity {
 
 pub(crate) struct NodeActivity {
     pub(crate) name: String,
+    pub(crate) label: Option<Arc<str>>,
     pub(crate) state: String,
     /// The state of the node, and what it is doing.
     pub(crate) doing: String,
@@ -76,11 +83,12 @@ pub(crate) struct NodeActivity {
 impl Activity {
     pub(crate) fn of(running: &Running) -> Self {
         let of_node = |peer: &Snapshot| {
-            let description = peer.description();
-            NodeActivity { name: description.node, state: description.state, doing: peer.doing() }
+            let Description { id, node, state, .. } = peer.description();
+            NodeActivity { name: node, label: id.label, state, doing: peer.doing() }
         };
         let nodes = running.scope.and_outer().flat_map(Scope::peers).map(|peer| of_node(&peer)).collect();
-        Self { nodes, barriers: running.scope.barriers().waits_of_own_threads() }
+        let (labels, barriers) = (running.scope.labels(), running.scope.barriers().waits_of_own_threads());
+        Self { nodes, barriers: barriers.iter().map(|barrier| labels.apply(barrier)).collect() }
     }
 
     /// One line for each barrier and each node.
@@ -90,7 +98,8 @@ impl Activity {
             let _ = writeln!(text, "  at barrier {barrier}");
         }
         for node in &self.nodes {
-            let _ = writeln!(text, "  {}: {}", node.name, node.doing);
+            let label = node.label.as_ref().map(|label| format!("{label} ")).unwrap_or_default();
+            let _ = writeln!(text, "  {label}{}: {}", node.name, node.doing);
         }
         text
     }

@@ -2,16 +2,19 @@
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::cause::Cause;
 use super::nodes::{Described, Details};
 use super::notes::blocked;
 use super::palette::Palette;
+use crate::diag::labels::Labels;
 use crate::harness::event::Finished;
-use crate::harness::outcome::{AttemptOutcome, SkippedBy, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Peers, SkippedBy, Verdict};
 use crate::harness::plan::before_in_sequence;
+use crate::harness::rerun::{self, Ignored};
 use crate::harness::runner;
+use crate::origin::Snapshot;
 use crate::scope::Line;
 use crate::util::timeouts;
 
@@ -44,6 +47,7 @@ pub(crate) struct Earlier<'a> {
     pub(crate) bundle: Option<PathBuf>,
     /// The last lines that its peers printed.
     pub(crate) output: &'a [Line],
+    labels: &'a Labels,
 }
 
 impl Earlier<'_> {
@@ -51,7 +55,8 @@ impl Earlier<'_> {
     pub(crate) fn text(&self) -> String {
         let directory = self.directory.map(|directory| format!("\n  its directory: {}", directory.display()));
         let bundle = self.bundle.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
-        let output = Details { output: self.output, ..Details::default() }.timeline(Palette::Plain);
+        let output =
+            Details { output: self.output, labels: self.labels.clone(), ..Details::default() }.timeline(Palette::Plain);
         let output = output.trim().lines().map(|line| format!("\n  {line}"));
         self.cause.clone() + &directory.unwrap_or_default() + &bundle.unwrap_or_default() + &output.collect::<String>()
     }
@@ -63,17 +68,20 @@ impl<'a> Rendered<'a> {
             finished.attempts.split_last().map_or((None, &[][..]), |(last, before)| (Some(last), before));
         let earlier: Vec<Earlier<'a>> = before.iter().map(|attempt| earlier(finished, attempt)).collect();
         let decisive = finished.decisive().filter(|attempt| finished.verdict.fails() || attempt.problem.is_some());
-        let cause = decisive.filter(|_| !finished.verdict.is_ok()).map(|attempt| cause(finished, attempt));
+        let cause =
+            decisive.filter(|_| !finished.verdict.is_ok()).map(|attempt| (cause(finished, attempt), &attempt.labels));
         let text = match &cause {
-            Some(cause) => Some(cause.to_string() + &alone(finished)),
+            Some((cause, labels)) => Some(labels.apply(&cause.to_string()) + &alone(finished)),
             None => earlier.first().map(Earlier::text),
         };
         Self {
             finished,
             attempt: finished.attempts.len().max(1),
             took: last.map(|attempt| attempt.took).unwrap_or_default(),
-            headline: cause
-                .map_or_else(|| format!("{} {}", finished.name, word(&finished.verdict)), |cause| cause.headline()),
+            headline: cause.map_or_else(
+                || format!("{} {}", finished.name, word(&finished.verdict)),
+                |(cause, labels)| labels.apply(&cause.headline()),
+            ),
             cause: text,
             earlier,
             details: last.map(|attempt| details(finished, attempt)).unwrap_or_default(),
@@ -127,11 +135,12 @@ fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> 
     let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
     Earlier {
         verdict: attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of),
-        headline: cause.headline(),
-        cause: cause.to_string() + &blocked.collect::<String>(),
+        headline: attempt.labels.apply(&cause.headline()),
+        cause: attempt.labels.apply(&cause.to_string()) + &blocked.collect::<String>(),
         directory: attempt.directory.as_deref(),
         bundle: None,
         output: &attempt.output,
+        labels: &attempt.labels,
     }
 }
 
@@ -147,8 +156,11 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
         }
         _ => None,
     };
-    let comments = last.comments.iter().cloned().chain(later).chain(lost_skip).chain(skipped).collect();
-    let nodes = Described::of(&last.peers);
+    let comments = last.comments.iter().cloned().chain(later).chain(lost_skip).chain(skipped);
+    let comments = comments.map(|comment| last.labels.apply(&comment)).collect();
+    let mut nodes = Described::of(&last.peers);
+    nodes.barriers.iter_mut().for_each(|barrier| *barrier = last.labels.apply(barrier));
+    let fails = finished.verdict.fails();
     Details {
         directory: last.directory.as_deref(),
         bundle: None,
@@ -157,7 +169,28 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
         nodes,
         output: &last.output,
         repeats: false,
+        labels: last.labels.clone(),
+        failed_at: fails.then(|| failed_at(last)).flatten(),
+        rerun: fails.then(|| rerun(finished, last)).flatten(),
     }
+}
+
+/// When an attempt failed, counted from its start. `None` if it failed only by what was found after its end.
+fn failed_at(attempt: &AttemptOutcome) -> Option<Duration> {
+    // A time-out is dated after the stacks were taken, and the snapshots before.
+    let Peers { since, own, of_groups, shared, .. } = &attempt.peers;
+    let at = own.iter().chain(of_groups).chain(shared).map(Snapshot::at).fold(attempt.failed_at?, Instant::min);
+    Some(at.saturating_duration_since((*since)?))
+}
+
+/// The command that runs a test again. A hook has none, nor has a test that needs the earlier ones of its sequence.
+fn rerun(finished: &Finished, last: &AttemptOutcome) -> Option<String> {
+    let ignored = match finished.test {
+        Some(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => Ignored::of(test),
+        None if finished.is_plain => Ignored::of_plain_test(),
+        _ => return None,
+    };
+    rerun::with_variables(&finished.name, ignored, last.seed)
 }
 
 /// Says that a test of a sequence ran alone, since that may be why it failed.

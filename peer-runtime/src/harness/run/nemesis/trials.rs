@@ -10,11 +10,12 @@ use crate::harness::declare::Test;
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::replay::Replay;
 use crate::harness::outcome::{AttemptOutcome, Problem, Verdict};
+use crate::harness::rerun;
 use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
 use crate::scope::Scope;
-use crate::util::{cargo, sanitize};
+use crate::util::sanitize;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
@@ -39,6 +40,7 @@ pub(crate) fn attempt(
     let Some(symptom) = Symptom::of(test, &outcome, &trial) else { return outcome };
     add_histories(&mut outcome, &trial);
     let Some(Played { schedule, seed }) = trial.played.get() else { return outcome };
+    outcome.seed = seed.or(outcome.seed);
     let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
     outcome.comments.push(format!(
         "the nemesis injected {} of {}{seed}",
@@ -46,7 +48,8 @@ pub(crate) fn attempt(
         faults(schedule)
     ));
     outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
-    let command = cargo::test_command(&test.path(), test.ignore.is_some());
+    let (path, ignored) = (test.path(), rerun::Ignored::of(test));
+    let command = rerun::command(&path, ignored).unwrap_or_else(|| rerun::directly(&path, ignored));
     let mut replay = Replay { file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
     // The nemesis has refused an invalid value.
     if let Ok(Some(limit)) = shrink_limit() {

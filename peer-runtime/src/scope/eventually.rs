@@ -1,10 +1,13 @@
 //! Repeats a check until it succeeds or a deadline passes, for conditions that no event reports.
 
-use std::fmt;
 use std::future::Future;
 use std::panic::Location;
-use std::time::Duration;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
+use super::current;
+use super::lane::Attempts;
+use crate::api::look::Look;
 use crate::diag::error::{Error, ErrorKind};
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, display};
@@ -13,56 +16,15 @@ use crate::util::timeouts::{Deadline, display};
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The result of one attempt of [`eventually`]: `bool`, `Option<T>`, or `Result<T, E>` whose error implements
-/// `Display`.
-///
-/// ```
-/// use peer::Look;
-/// assert_eq!(Some(3).found(), Ok(3));
-/// assert_eq!(Err::<(), _>("2 of 3").found(), Err("2 of 3".to_owned()));
-/// ```
-#[diagnostic::on_unimplemented(
-    message = "`eventually` cannot poll a closure that returns `{Self}`",
-    note = "return a `bool`, an `Option`, or a `Result` whose error implements `Display`"
-)]
-pub trait Look {
-    /// The value that [`eventually`] returns.
-    type Found;
-
-    /// Returns the value, or the text of the failed attempt.
-    fn found(self) -> Result<Self::Found, String>;
-}
-
-impl Look for bool {
-    type Found = ();
-
-    fn found(self) -> Result<(), String> {
-        if self { Ok(()) } else { Err("it returned `false`".to_owned()) }
-    }
-}
-
-impl<T> Look for Option<T> {
-    type Found = T;
-
-    fn found(self) -> Result<T, String> {
-        self.ok_or_else(|| "it returned `None`".to_owned())
-    }
-}
-
-impl<T, E: fmt::Display> Look for Result<T, E> {
-    type Found = T;
-
-    fn found(self) -> Result<T, String> {
-        self.map_err(|error| error.to_string())
-    }
-}
+/// The result of an attempt that the deadline has ended.
+const UNFINISHED: &str = "it did not finish";
 
 /// Calls `look` until it returns `true`, `Some` or `Ok`, at most for `limit`, which can be
 /// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to
 /// 100 ms.
 ///
 /// Use it for a condition that no event reports, such as a log that catches up. Calls, mailboxes and barriers need no
-/// polling. OTP has no such function.
+/// polling. The timeline of a failed test shows the attempts. OTP has no such function.
 ///
 /// # Errors
 /// `is_timeout` after `limit`, with the result of the last attempt. An attempt that is still running then is abandoned.
@@ -99,22 +61,38 @@ where
     poll(limit, look, Location::caller())
 }
 
-async fn poll<L, F>(limit: Duration, mut look: impl FnMut() -> F, at: &Location<'_>) -> Result<L::Found, Error>
+async fn poll<L, F>(
+    limit: Duration,
+    mut look: impl FnMut() -> F,
+    at: &'static Location<'static>,
+) -> Result<L::Found, Error>
 where
     L: Look,
     F: Future<Output = L>,
 {
-    let deadline = Deadline::of_user(limit);
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let (deadline, call) = (Deadline::of_user(limit), CALLS.fetch_add(1, Ordering::Relaxed));
     let (mut pause, mut looks) = (FIRST_INTERVAL, 0_u32);
     loop {
         looks += 1;
+        let begun = Instant::now();
+        let record = move |failure: Option<&str>| {
+            let Some(test) = current::test() else { return };
+            let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
+            test.lane().tried(Attempts { call, location: at, first: looks, last: looks, begun, ended, failure });
+        };
         let Some(seen) = io_thread::within(deadline, look()).await else {
-            return Err(expired(limit, looks, "it did not finish", at));
+            record(Some(UNFINISHED));
+            return Err(expired(limit, looks, UNFINISHED, at));
         };
         let last = match seen.found() {
-            Ok(found) => return Ok(found),
+            Ok(found) => {
+                record(None);
+                return Ok(found);
+            }
             Err(text) => text,
         };
+        record(Some(&last));
         if deadline.left() <= pause {
             return Err(expired(limit, looks, &last, at));
         }

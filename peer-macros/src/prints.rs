@@ -1,0 +1,108 @@
+//! Lets the `println!` and its relatives in the body of a test also record their text, for the timeline of a failure.
+//!
+//! Only the arguments change. The user's macro still prints, so libtest captures the same text, and lints see the same call.
+
+use proc_macro2::{Group, TokenStream, TokenTree};
+use quote::quote;
+
+use crate::path;
+
+/// Each macro, and what it adds to its text.
+const MACROS: [(&str, &str); 4] = [("print", ""), ("println", "\n"), ("eprint", ""), ("eprintln", "\n")];
+
+/// The keywords that may precede a negation in parentheses, which looks like the call of a macro.
+const KEYWORDS: [&str; 6] = ["if", "while", "match", "return", "break", "in"];
+
+/// Returns the body with each such call wrapped.
+pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
+    // Most tests print nothing, and the search is much faster than the walk.
+    body.to_string().contains("print").then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
+}
+
+/// `None` if nothing changes, so that groups keep their exact spans.
+fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
+    let mut tokens: Vec<TokenTree> = tokens.into_iter().collect();
+    let mut has_changed = false;
+    for at in 0..tokens.len() {
+        let TokenTree::Group(group) = &tokens[at] else { continue };
+        let Some(content) = content(&tokens[..at], group) else { continue };
+        let mut changed = Group::new(group.delimiter(), content);
+        changed.set_span(group.span());
+        (tokens[at], has_changed) = (changed.into(), true);
+    }
+    has_changed.then(|| tokens.into_iter().collect())
+}
+
+/// The new content of a group that follows the tokens `before`.
+fn content(before: &[TokenTree], group: &Group) -> Option<TokenStream> {
+    match before {
+        // Another macro may use its input as text, and a module does not see the import of the private module.
+        [.., TokenTree::Ident(word), TokenTree::Ident(_)] if word == "mod" => None,
+        [.., TokenTree::Ident(word), _, TokenTree::Ident(_)] if word == "macro_rules" => None,
+        [path @ .., TokenTree::Ident(name), TokenTree::Punct(bang)]
+            if bang.as_char() == '!' && !KEYWORDS.iter().any(|word| name == word) =>
+        {
+            let (_, end) = MACROS.iter().find(|(known, _)| name == known)?;
+            let (private, arguments) = (path::private(), group.stream());
+            let has_format = matches!(arguments.clone().into_iter().next(), Some(TokenTree::Literal(_)));
+            (has_format && is_of_std(path))
+                .then(|| quote!("{}", #private::Printed(::core::format_args!(#arguments), #end)))
+        }
+        _ => wrapped(group.stream()),
+    }
+}
+
+/// Whether the tokens before the name of a macro end in no path, or in `std::`.
+fn is_of_std(before: &[TokenTree]) -> bool {
+    match before {
+        [.., module, TokenTree::Punct(first), TokenTree::Punct(second)]
+            if [first.as_char(), second.as_char()] == [':'; 2] =>
+        {
+            module.to_string() == "std"
+        }
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn calls(body: &TokenStream) -> usize {
+        recorded(body).to_string().matches("Printed").count()
+    }
+
+    #[test]
+    fn prints_are_wrapped_at_any_depth() {
+        let body = quote!({
+            println!("a {}", 1);
+            spawn(async { std::eprint!("b") });
+            if !({
+                eprintln!("c");
+                true
+            }) {}
+        });
+        assert_eq!(calls(&body), 3);
+    }
+
+    #[test]
+    fn other_macros_and_modules_stay_as_they_are() {
+        let body = quote!({
+            println!();
+            println!(target: "a");
+            defmt::println!("{=u8}", 1);
+            stringify!(println!("a"));
+            macro_rules! say {
+                () => {
+                    println!("a")
+                };
+            }
+            mod inner {
+                fn say() {
+                    println!("a")
+                }
+            }
+        });
+        assert_eq!(calls(&body), 0);
+    }
+}

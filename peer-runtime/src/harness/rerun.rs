@@ -1,0 +1,131 @@
+//! The shell command that runs one test of this executable again, with the runner of this run.
+
+use std::env;
+
+use super::declare::Test;
+use super::runner;
+use crate::util::cargo::{self, Build};
+use crate::util::{name, setting};
+
+/// The variables that change what a test does. The command repeats those that are set.
+const VARIABLES: [&str; 4] = ["PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];
+
+/// Whether a test has `#[ignore]`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ignored {
+    No,
+    Yes,
+    Perhaps,
+}
+
+impl Ignored {
+    pub(crate) fn of(test: &Test) -> Self {
+        if test.ignore.is_some() { Self::Yes } else { Self::No }
+    }
+
+    /// For a plain test, only the arguments of the run tell.
+    pub(crate) fn of_plain_test() -> Self {
+        let is_included = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
+        if is_included { Self::Perhaps } else { Self::No }
+    }
+}
+
+/// The command of [`command`], after the variables of this run. `seed` is that of the faults of the test.
+pub(crate) fn with_variables(test: &str, ignored: Ignored, seed: Option<u64>) -> Option<String> {
+    let seed = ("PEER_SEED", seed.map(|seed| seed.to_string()).or_else(|| setting::text("PEER_SEED")));
+    let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, setting::text(name))));
+    let variables: String =
+        variables.filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?)))).collect();
+    Some(variables + &command(test, ignored)?)
+}
+
+/// `None` if cargo or nextest runs this executable, but the arguments that select it are unknown.
+pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
+    let own = name::own_path();
+    let Some(package) = setting::text("CARGO_PKG_NAME") else { return Some(directly(test, ignored)) };
+    match cargo::build_of_test(&own) {
+        // Another test has started this executable, and has passed on its own variables.
+        Some(build) if build.package != package => Some(directly(test, ignored)),
+        Some(build) if runner::is_nextest() => {
+            Some(by_nextest(&build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
+        }
+        Some(build) => Some(by_cargo(&build, test, ignored)),
+        // `cargo run` starts a program without a hash in its name. The executable of a doctest is in no profile.
+        None => {
+            let is_program = own.file_name().is_some_and(|file| file == &*name::of_program(&own));
+            (is_program && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored))
+        }
+    }
+}
+
+/// The command that starts this executable itself.
+pub(crate) fn directly(test: &str, ignored: Ignored) -> String {
+    line(std::iter::once(&*name::own_path().to_string_lossy()).chain(filter(test, ignored)))
+}
+
+fn filter(test: &str, ignored: Ignored) -> impl Iterator<Item = &str> {
+    let flag = match ignored {
+        Ignored::No => None,
+        Ignored::Yes => Some("--ignored"),
+        Ignored::Perhaps => Some("--include-ignored"),
+    };
+    flag.into_iter().chain(["--exact", test])
+}
+
+fn by_cargo(build: &Build, test: &str, ignored: Ignored) -> String {
+    line(["cargo", "test"].into_iter().chain(selection(build, "--profile")).chain(["--"]).chain(filter(test, ignored)))
+}
+
+fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored) -> String {
+    let mut words = [vec!["cargo", "nextest", "run"], selection(build, "--cargo-profile")].concat();
+    words
+        .extend(profile.filter(|profile| *profile != "default").into_iter().flat_map(|profile| ["--profile", profile]));
+    words.extend((ignored != Ignored::No).then_some(["--run-ignored", "all"]).into_iter().flatten());
+    // The path of a function has no character that a filterset must escape.
+    line(words.into_iter().chain(["-E", &format!("test(={test})")]))
+}
+
+/// The flags that select the executable. The runners have different names for the flag of cargo's profile.
+fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
+    let profile = match &*build.profile {
+        "debug" => Vec::new(),
+        "release" => vec!["--release"],
+        profile => vec![profile_flag, profile],
+    };
+    ["-p", &build.package].into_iter().chain(build.flags.iter().map(String::as_str)).chain(profile).collect()
+}
+
+fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
+    words.map(quoted).collect::<Vec<_>>().join(" ")
+}
+
+/// Quotes a word for a shell. Neither a path nor a variable can contain the NUL that would fail.
+fn quoted(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build(profile: &str) -> Build {
+        Build { package: "kv".into(), flags: vec!["--lib".into()], profile: profile.into() }
+    }
+
+    #[test]
+    fn each_runner_gets_its_own_flags() {
+        assert_eq!(by_cargo(&build("debug"), "a::b", Ignored::No), "cargo test -p kv --lib -- --exact a::b");
+        assert_eq!(
+            by_cargo(&build("ci"), "r#in", Ignored::Perhaps),
+            "cargo test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"
+        );
+        assert_eq!(
+            by_nextest(&build("release"), Some("default"), "a::b", Ignored::No),
+            "cargo nextest run -p kv --lib --release -E 'test(=a::b)'"
+        );
+        assert_eq!(
+            by_nextest(&build("ci"), Some("slow"), "a", Ignored::Yes),
+            "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E 'test(=a)'"
+        );
+    }
+}

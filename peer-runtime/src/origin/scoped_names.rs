@@ -1,0 +1,41 @@
+//! The names of peers within their scope: in the console, in reports, at barriers, and as directories.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use super::location::Location;
+use crate::diag::node_id::NodeId;
+use crate::util::mutex::Mutex;
+
+/// For each name, the locations of the peers that have had it, with their identities.
+#[derive(Default)]
+pub(crate) struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
+
+type Located = (Option<Location>, NodeId);
+
+impl ScopedNames {
+    /// The identity of a peer. Its name is `name`, unless a peer on another host has had this name first: then it is
+    /// `name@host`. A later peer with the same name and location gets the same identity, and so the same directory.
+    pub(super) fn of(&self, name: &str, location: Option<&Location>, label: Option<Arc<str>>) -> NodeId {
+        let mut all = self.0.lock();
+        let known = all.entry(name.to_owned()).or_default();
+        if let Some((_, id)) = known.iter().find(|(other, _)| other.as_ref() == location) {
+            return id.clone();
+        }
+        let mut scoped = name.to_owned();
+        if !known.is_empty() {
+            scoped = format!("{name}@{}", location.map_or_else(crate::util::name::short_host, Location::to_string));
+        }
+        while known.iter().any(|(_, other)| *other.name == scoped) {
+            scoped = format!("{scoped}-{}", known.len() + 1);
+        }
+        let id = NodeId { label, ..NodeId::named(&scoped) };
+        known.push((location.cloned(), id.clone()));
+        id
+    }
+
+    /// The identities of all peers that have been started.
+    pub(crate) fn all(&self) -> Vec<NodeId> {
+        self.0.lock().values().flatten().map(|(_, id)| id.clone()).collect()
+    }
+}

@@ -1,0 +1,151 @@
+//! What a test itself did: the lines that it printed, and its attempts in `eventually`. Only a bundle shows them.
+
+#![cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
+
+use std::collections::VecDeque;
+use std::panic::Location;
+use std::time::Instant;
+
+use crate::util::bounded_log::BoundedLog;
+use crate::util::mutex::Mutex;
+use crate::util::truncate;
+
+/// How much memory the newest lines take, in bytes.
+const OUTPUT: usize = 1 << 20;
+/// The rest of a longer line is left out.
+const LONGEST_LINE: usize = 16 << 10;
+/// How many series of equal attempts are kept, the newest ones.
+const SERIES: usize = 500;
+/// The rest of a longer result of an attempt is left out.
+const LONGEST_RESULT: usize = 1 << 10;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Entry {
+    Line {
+        at: Instant,
+        text: String,
+    },
+    /// This many lines before `at` were dropped.
+    Dropped {
+        at: Instant,
+        lines: usize,
+    },
+    Attempts(Attempts),
+}
+
+/// Consecutive attempts of one call of `eventually` that had the same result.
+#[derive(Clone, Debug)]
+pub(crate) struct Attempts {
+    /// Distinguishes the calls that run at the same time.
+    pub(super) call: u64,
+    pub(crate) location: &'static Location<'static>,
+    /// The numbers of the first and the last one, from 1.
+    pub(crate) first: u32,
+    pub(crate) last: u32,
+    pub(crate) begun: Instant,
+    pub(crate) ended: Instant,
+    /// Why they failed. `None` for a success.
+    pub(crate) failure: Option<String>,
+}
+
+#[derive(Default)]
+pub(crate) struct Lane {
+    output: Mutex<Output>,
+    attempts: Mutex<VecDeque<Attempts>>,
+}
+
+struct Output {
+    lines: BoundedLog<(Instant, String)>,
+    /// The beginning of an unfinished line.
+    partial: Option<(Instant, Vec<u8>)>,
+}
+
+impl Default for Output {
+    fn default() -> Self {
+        Self { lines: BoundedLog::new(OUTPUT), partial: None }
+    }
+}
+
+impl Lane {
+    /// Takes output of the test.
+    pub(super) fn printed(&self, bytes: &[u8]) {
+        let mut output = self.output.lock();
+        for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let (at, mut line) = output.partial.take().unwrap_or_else(|| (Instant::now(), Vec::new()));
+            let text = part.strip_suffix(b"\n").unwrap_or(part);
+            line.extend_from_slice(&text[..text.len().min(LONGEST_LINE - line.len())]);
+            if text.len() == part.len() {
+                output.partial = Some((at, line));
+            } else {
+                let text = String::from_utf8_lossy(&line).into_owned();
+                let bytes = size_of::<(Instant, String, usize)>() + text.len();
+                output.lines.push((at, text), bytes);
+            }
+        }
+    }
+
+    /// Adds an attempt, or extends the series of its call if the result is the same.
+    pub(super) fn tried(&self, mut attempt: Attempts) {
+        attempt.failure = attempt.failure.map(|text| truncate::start(&text, LONGEST_RESULT).to_owned());
+        let mut all = self.attempts.lock();
+        let before = all.iter_mut().rfind(|series| series.call == attempt.call);
+        if let Some(series) = before.filter(|series| series.failure == attempt.failure) {
+            (series.last, series.ended) = (attempt.last, attempt.ended);
+            return;
+        }
+        if all.len() == SERIES {
+            all.pop_front();
+        }
+        all.push_back(attempt);
+    }
+
+    /// The lines, oldest first, and then the attempts.
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        let output = self.output.lock();
+        let oldest = output.lines.iter().next().filter(|_| output.lines.dropped() > 0);
+        let dropped = oldest.map(|(at, _)| Entry::Dropped { at: *at, lines: output.lines.dropped() });
+        let partial = output.partial.iter().map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
+        let lines = output.lines.iter().cloned().chain(partial).map(|(at, text)| Entry::Line { at, text });
+        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(Entry::Attempts)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(lane: &Lane) -> Vec<String> {
+        let show = |entry| match entry {
+            Entry::Line { text, .. } => text,
+            Entry::Dropped { .. } => "dropped".to_owned(),
+            Entry::Attempts(Attempts { call, first, last, .. }) => format!("{call}: {first}-{last}"),
+        };
+        lane.entries().into_iter().map(show).collect()
+    }
+
+    fn attempt(call: u64, number: u32, failure: &str) -> Attempts {
+        let (now, location, failure) = (Instant::now(), Location::caller(), Some(failure.to_owned()));
+        Attempts { call, location, first: number, last: number, begun: now, ended: now, failure }
+    }
+
+    #[test]
+    fn pieces_become_lines_within_the_limits() {
+        let lane = Lane::default();
+        [&b"a\n\nb\xc3"[..], b"\xa4\nunfinished"].iter().for_each(|piece| lane.printed(piece));
+        assert_eq!(shown(&lane), ["a", "", "bä", "unfinished"]);
+        (0..100).for_each(|_| lane.printed(("x".repeat(2 * LONGEST_LINE) + "\n").as_bytes()));
+        let lines = shown(&lane);
+        assert_eq!((&*lines[0], lines[1].len(), lines.len()), ("dropped", LONGEST_LINE, OUTPUT / LONGEST_LINE));
+    }
+
+    #[test]
+    fn equal_attempts_of_one_call_are_folded_and_the_newest_are_kept() {
+        let lane = Lane::default();
+        for (call, number, failure) in [(1, 1, "a"), (2, 1, "a"), (1, 2, "a"), (1, 3, "b"), (1, 4, "a")] {
+            lane.tried(attempt(call, number, failure));
+        }
+        assert_eq!(shown(&lane), ["1: 1-2", "2: 1-1", "1: 3-3", "1: 4-4"]);
+        (1..=600).for_each(|number| lane.tried(attempt(3, number, &number.to_string())));
+        assert_eq!((shown(&lane).len(), &*shown(&lane)[0]), (SERIES, "3: 101-101"));
+    }
+}
