@@ -15,6 +15,7 @@ function bundle() {
     red: distinct(all("#lines span").filter(isRed).map(span => span.parentNode.classList[0])),
     marks: distinct(all(".mark").map(mark => mark.classList[1])),
     blamed: texts(".blamed h3"),
+    rerun: texts("#rerun code"),
     healthy: texts("#nodes .card")[0],
     end: parseFloat(texts(".axis").at(-1)),
   };
@@ -30,7 +31,24 @@ function bundle() {
   return { ...found, zoomed: parseFloat(texts(".axis").at(-1)) < found.end };
 }
 
-const index = () => ({ totals: texts(".badge"), facts: texts("p")[0] });
+const lanes = () => ({
+  lanes: all("svg [role=button]:not(.mark, .error)").map(label => label.firstChild.textContent),
+  errors: all("#lines .error span:last-child").filter(isRed).map(span => span.textContent),
+  connections: texts("#lines .connection span:last-child"),
+  drawn: {
+    errors: all("svg .error").length,
+    connections: all("svg .connection").filter(path => path.getTotalLength() > 0).length,
+  },
+  cards: texts("#sources h3"),
+  blamed: texts(".blamed h3"),
+});
+
+const linesOf = element => Math.round(element.clientHeight / parseFloat(getComputedStyle(element).lineHeight));
+const index = () => ({
+  totals: texts(".badge"),
+  facts: texts("p")[0],
+  lines: distinct(all("#results pre:not(:empty)").map(linesOf)),
+});
 
 function report(inspect) {
   const found = {
@@ -44,4 +62,4 @@ function report(inspect) {
   document.body.textContent = `@@${json}@@`;
 }
 
-Object.assign(globalThis, { bundle, index, report });
+Object.assign(globalThis, { bundle, lanes, index, report });

@@ -7,6 +7,7 @@ use peer::prelude::*;
 use serde_json::{Value, json};
 use support::dumps::{BOTH, bundles, dumping, remove_kept, text};
 use support::installed::installed;
+use support::suite::suite;
 use support::{Folder, command, run, says};
 
 use crate::nextest::nextest;
@@ -48,6 +49,8 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
         &["**failed** on nextest attempt 1 of 2", "it passed on nextest attempt 2 of 2"],
     );
     let [(bundle, first), (_, second), _, _] = bundles(&folder);
+    says(&first["rerun"], &["cargo nextest run -p peer-suites --test suite_hanging_stock "]);
+    says(&first["rerun"], &[" -E 'test(=evidence::asserts_after_a_crash)'"]);
     for is_dark in [false, true] {
         let page = inspect(&bundle.join("index.html"), "bundle", is_dark);
         says(&page["cause"], &["SIGABRT", "</script><!--<img id=injected>"]);
@@ -55,9 +58,10 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
         says(&page["opened"], &["// the bug"]);
         says(&page["links"], &["db%3A1 #a.log", "summary.json", "crash_dump.1."]);
         says(&page["healthy"], &["running", "idle thread"]);
+        assert_eq!(page["rerun"], json!([first["rerun"]]));
         assert_eq!(page["red"], json!(["crash", "failure"]));
         assert_eq!(page["marks"], json!(["crash", "down", "failure", "fault"]));
-        assert_eq!(page["blamed"], json!(["node 2"]));
+        assert_eq!(page["blamed"], json!(["nodes[1]"]));
         assert_eq!(page["filtered"], json!(["[peer] paused by `pause`"]));
         assert!(
             page["zoomed"] == true && page["end"].as_f64().unwrap() + 0.001 >= first["failed_at"].as_f64().unwrap(),
@@ -67,7 +71,49 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
         let index = inspect(&bundle.join("../../index.html"), "index", is_dark);
         assert_eq!(index["totals"], json!(["1 failed", "2 flaky", "0 skipped", "1 passed"]));
         assert_eq!(index["links"].as_array().unwrap().len(), 4);
+        assert_eq!(index["lines"], json!([1]), "each cause takes one line");
         says(&index["facts"], &[" UTC · 4 tests"]);
     }
     [first, second].iter().for_each(remove_kept);
+}
+
+/// Replaces the JSON of the script with this `id` in a page.
+fn edit(page: &Path, id: &str, change: impl FnOnce(&str) -> String) {
+    let old = text(page);
+    let data = old.split_once(&format!("id=\"{id}\">")).unwrap().1.split_once("</script>").unwrap().0;
+    fs::write(page, old.replace(data, &change(data))).unwrap();
+}
+
+#[peer_test(timetrap = "off")]
+async fn the_page_has_the_lane_of_the_test_and_blames_only_with_proof() {
+    installed("chromium", "chromium");
+    let folder = Folder::new();
+    run(&mut dumping(suite(BOTH[0], &["prints_and_polls"]), &folder)).failed();
+    let [(bundle, mut summary)] = bundles(&folder);
+    let page = bundle.join("index.html");
+    let library = format!("read at /rustc/{}/library/std/src/net/tcp.rs:1", "a".repeat(40));
+    let connection = json!({ "at": 0.0, "took": 0.001, "kind": "connection", "node": "", "text": library });
+    edit(&page, "timeline", |events| format!("{connection}\n{events}"));
+    let found = inspect(&page, "lanes", false);
+    assert_eq!(found["lanes"], json!(["test", "cluster[0]", "cluster[1]", "…s_and_polls-3"]));
+    assert_eq!(found["errors"], json!(["ERROR from a helper", "ERROR kv: no quorum"]));
+    assert_eq!(found["connections"], json!(["read at std/src/net/tcp.rs:1, 1.0 ms"]));
+    assert_eq!(found["drawn"], json!({ "errors": 2, "connections": 1 }));
+
+    let site = json!({ "node": summary["nodes"][0]["name"], "location": "src/kv.rs:1" });
+    let source = json!({ "location": "src/kv.rs:1", "line": 1, "first_line": 1, "text": "lock()" });
+    summary["sources"].as_array_mut().unwrap().push(source);
+    for (class, title, blamed) in [
+        ("proof", "First cause", json!(["cluster[0]", "cluster[1]"])),
+        ("path", "Where the request waited", json!([])),
+        ("unknown", "Cause unknown", json!([])),
+    ] {
+        summary["first_cause"] = json!({ "text": "", "class": class, "sites": [site] });
+        edit(&page, "data", |_| summary.to_string());
+        let found = inspect(&page, "lanes", false);
+        assert_eq!(
+            (&found["cards"][0], &found["blamed"]),
+            (&json!(format!("{title}: cluster[0] src/kv.rs:1")), &blamed)
+        );
+    }
 }

@@ -17,6 +17,10 @@ for (const test of tests) {
   test.rows.forEach((row, earlier) => {
     row.cells[0].textContent = (earlier ? "↳ " : "") + row.dataset.verdict.replace("_", " ");
     row.cells[0].className = earlier ? "dim" : test.result;
+    // The cause takes one line until it is clicked.
+    const cause = row.querySelector("pre");
+    cause.title = cause.textContent;
+    cause.onclick = () => cause.classList.toggle("open");
     body.append(row);
   });
 }

@@ -10,23 +10,22 @@ const seconds = time => `${time.toFixed(3)} s`;
 const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 const names = [...new Set([...data.nodes.map(node => local(node.name)), ...events.map(event => event.node)])].filter(Boolean);
-// The part of each name that distinguishes it from the others.
-const words = names.map(name => name.split("-"));
-const common = words => words.length < 2 ? 0 :
-  words[0].findIndex((word, at) => words.some(other => other[at] !== word || other.length === at + 1));
-const [before, after] = [common(words), common(words.map(name => [...name].reverse()))];
-const short = name => {
-  const part = name.split("-").slice(before, after ? -after : undefined).join("-");
-  // Faults name the hosts of a network.
-  const host = data.attachments.includes("network.txt") && data.nodes.find(node => local(node.name) === name)?.name.split("@")[1];
-  return (/^\d+$/.test(part) ? `node ${part}` : part || name || "test") + (host ? `@${host}` : "");
-};
+// What the page calls each node: its label, or else the part of its name that distinguishes it.
+const shortNames = new Map(data.nodes.map(node => {
+  // Faults name the hosts of a network, unless their nodes have labels.
+  const host = !node.label && data.attachments.includes("network.txt") ? `@${node.name.split("@")[1]}` : "";
+  return [local(node.name), node.short_name + host];
+}));
+const short = name => shortNames.get(name) ?? (name || "test");
 const color = name => name ? `var(--node${names.indexOf(name) % 4})` : "var(--text)";
 
 const sources = new Map(data.sources.map(source => [source.location, source]));
 const LOCATION = /(?<![^\s()`,;])([^\s()`,;:]+:\d+(?::\d+)?)/;
+/** The directories before the crate in a path of the standard library or of a registry. */
+const LIBRARIES = /(?<![^\s(`])\/(?:rustc\/[0-9a-f]{40}\/library|\S*?\/rustlib\/src\/rust\/library|\S*?\/registry\/src\/[^\s/]+)\//g;
+const withShortPaths = text => text.replace(LIBRARIES, "");
 function showSource(parent, title, source) {
-  add(add(parent, "h3", `${title} `), "code", source.location, "dim");
+  add(add(parent, "h3", `${title} `), "code", withShortPaths(source.location), "dim");
   const code = add(parent, "pre", "", "source");
   source.text.split("\n").forEach((text, at) => {
     const line = source.first_line + at;
@@ -37,16 +36,38 @@ function showSource(parent, title, source) {
 function withSources(parent, text) {
   for (const part of text.split(LOCATION)) {
     if (!sources.has(part)) {
-      parent.append(part);
+      parent.append(withShortPaths(part));
       continue;
     }
-    Object.assign(add(parent, "a", part), { href: "#", onclick: event => {
+    Object.assign(add(parent, "a", withShortPaths(part)), { href: "#", onclick: event => {
       event.preventDefault();
       find("dialog div").replaceChildren();
       showSource(find("dialog div"), "Source", sources.get(part));
       find("dialog").showModal();
     } });
   }
+}
+
+const cause = data.first_cause;
+const isProved = (cause?.class ?? "proof") === "proof";
+/** The nodes and locations of the cause, the most important first. */
+const sites = cause?.sites ?? (cause ? [{ node: cause.node, location: cause.location }] : []);
+/** The most source cards of the cause. */
+const SITES_SHOWN = 4;
+
+function showSourceCards() {
+  const title = isProved ? "First cause" : cause.class === "path" ? "Where the request waited" : "Cause unknown";
+  // One card for each location, which names all nodes that are there.
+  const located = [...new Set(sites.map(site => site.location))].filter(location => sources.has(location));
+  const cards = new Map(located.slice(0, SITES_SHOWN).map(location => {
+    const nodes = sites.filter(site => site.location === location && site.node).map(site => short(local(site.node)));
+    return [location, nodes.length ? `${title}: ${[...new Set(nodes)].join(", ")}` : title];
+  }));
+  // The error of the test may name a location in a node.
+  const quoted = data.headline.split(LOCATION).find(part => sources.has(part) && part !== data.location);
+  if (!cause && quoted) cards.set(quoted, "Source");
+  if (sources.has(data.location) && !cards.has(data.location)) cards.set(data.location, "Failure");
+  for (const [location, title] of cards) showSource(add(find("#sources"), "div", "", "card"), title, sources.get(location));
 }
 
 function showCause() {
@@ -60,14 +81,8 @@ function showCause() {
     data.rounds > 1 && `round ${data.round} of ${data.rounds}`,
   ].filter(Boolean).join(" · ");
   withSources(find("#cause"), data.cause);
-  // Callers, weaker candidates and backtraces are only links.
-  const named = text => text.split(/backtrace:$/m)[0].replace(/^ +from .*|^other candidates:(\n .*)*/gm, "")
-    .split(LOCATION).filter(part => sources.has(part));
-  const causes = data.first_cause?.node ? named(data.first_cause.text) : [];
-  for (const location of new Set([...named(data.cause).slice(0, 3), data.location].filter(at => sources.has(at)))) {
-    const title = causes.includes(location) ? "First cause" : location === data.location ? "Failure" : "Source";
-    showSource(add(find("#sources"), "div", "", "card"), title, sources.get(location));
-  }
+  find("#rerun").hidden = !data.rerun;
+  find("#rerun code").textContent = data.rerun ?? "";
   withSources(find("#comments"), [...data.barriers.map(at => `at barrier ${at}`), ...data.comments].join("\n"));
   data.earlier.forEach(({ bundle, headline }, at) => {
     const row = add(find("#earlier"), "pre"), title = `attempt ${at + 1}`;
@@ -88,7 +103,8 @@ function folded(parent, title) {
   return details;
 }
 function showNode(node) {
-  const name = local(node.name), isBlamed = node.crash || name === data.first_cause?.node;
+  const name = local(node.name), isOfCause = sites.some(site => site.node && local(site.node) === name);
+  const isBlamed = isProved && (node.crash || isOfCause || name === cause?.node);
   const card = add(find("#nodes .cards"), "div", "", isBlamed ? "card blamed" : "card"), head = add(card, "div", "", "row");
   add(head, "h3", short(name)).style.color = color(name);
   add(head, "span", node.state, node.crash ? "crash" : "");
@@ -121,6 +137,7 @@ function showFiles() {
 }
 
 showCause();
+showSourceCards();
 data.nodes.forEach(showNode);
 find("#nodes").hidden = !data.nodes.length;
 showFiles();

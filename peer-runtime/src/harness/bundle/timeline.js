@@ -1,7 +1,12 @@
-// Shows timeline.jsonl as a lane for each node, and as lines. It follows page.js in one script.
+// Shows timeline.jsonl as a lane for the test and for each node, and as lines. It follows page.js in one script.
 const MOST = 2000; // lines in the page at once
 const ROW = 24, MARGIN = 12;
 const MARKS = { crash: "✖", panic: "✖", fault: "◆", down: "■", failure: "▼" };
+/** The kinds that the checkbox hides. */
+const WAITS = ["call", "cast", "barrier", "eventually", "connection"];
+/** The wall-clock time with which loggers begin a line. The list has its own time. */
+const TIMESTAMP = /^(\[?)\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?(?:\] *| +)/;
+const withoutTimestamp = text => text.replace(TIMESTAMP, (all, bracket) => all.includes("]") ? "" : bracket);
 const svg = find("svg"), lanes = ["", ...names], hidden = new Set();
 const longest = Math.min(24, Math.max(...lanes.map(name => short(name).length))), left = longest * 7.6 + 2 * MARGIN;
 const endOf = event => event.at + (event.took ?? 0);
@@ -34,16 +39,22 @@ function drawLane(name, row) {
     showLines();
   });
   // Many events may share a pixel.
-  const bars = new Set(), ticks = new Set(), marks = new Map();
+  const bars = new Set(), connections = new Set(), ticks = new Set(), marks = new Map(), errors = new Map();
   for (const event of events.filter(event => event.node === name && isInRange(event))) {
     if (event.kind === "band" || event.kind === "healed") continue;
-    const x = xOf(event.at);
+    const x = xOf(event.at), length = Math.max(1, xOf(endOf(event)) - x);
     if (event.kind in MARKS) marks.set(event.kind + x, event);
-    else if (event.took) bars.add(`M${x} ${y}h${Math.max(1, xOf(endOf(event)) - x)}`);
+    else if (event.error) errors.set(x, errors.get(x) ?? event);
+    else if (event.kind === "connection") connections.add(`M${x} ${y + 6}v3h${length}v-3`);
+    else if (event.took) bars.add(`M${x} ${y}h${length}`);
     else ticks.add(`M${x} ${y - 6}v12`);
   }
   draw("path", { d: [...bars].join(""), style, "stroke-width": 8, opacity: .4 });
   draw("path", { d: [...ticks].join(""), style, "stroke-width": 2 });
+  draw("path", { d: [...connections].join(""), class: "connection", fill: "none", "stroke-width": 1.5 });
+  for (const [x, event] of errors) {
+    button({ x, y: y + 4, class: "error" }, "▲", `${seconds(event.at)}: ${event.text}`, () => showLines(event));
+  }
   // A fault covers the exit that it causes.
   for (const event of [...marks.values()].sort((a, b) => Number(b.kind === "down") - Number(a.kind === "down"))) {
     const title = `${seconds(event.at)}: ${event.text}`;
@@ -108,16 +119,20 @@ function drawLanes() {
 function showLines(chosen = failure) {
   const part = find("[type=search]").value.toLowerCase(), withCalls = find("[type=checkbox]").checked;
   const matching = events.filter(event => isInRange(event) && !hidden.has(event.node) &&
-    (withCalls || !["call", "cast", "barrier"].includes(event.kind)) &&
+    (withCalls || !WAITS.includes(event.kind)) &&
     `${short(event.node)} ${event.text}`.toLowerCase().includes(part));
   const first = Math.max(0, Math.min(matching.indexOf(chosen) - MOST / 2, matching.length - MOST)), lines = find("#lines");
   lines.replaceChildren();
   for (const event of matching.slice(first, first + MOST)) {
-    const row = add(lines, "div", "", event.kind.replace(/band|healed/, "fault") + (event === chosen ? " chosen" : ""));
+    const row = add(lines, "div", "", event.kind.replace(/band|healed/, "fault"));
+    row.classList.toggle("error", Boolean(event.error));
+    row.classList.toggle("chosen", event === chosen);
     const took = !event.took ? "" : `, ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
     add(row, "span", short(event.node)).style.color = color(event.node);
-    withSources(add(row, "span"), event.text + took);
+    const text = add(row, "span"), shown = withoutTimestamp(event.text);
+    if (shown !== event.text) text.title = event.text;
+    withSources(text, shown + took);
   }
   lines.scrollTop = (find(".chosen")?.offsetTop ?? 0) - lines.clientHeight * .7;
   find("#shown").textContent = (matching.length > MOST ? `${MOST} of ` : "") + counted(matching.length, "line");
