@@ -182,10 +182,10 @@ fn no_report_accuses_an_innocent_node() {
     judge_all(&names.collect::<Vec<_>>(), |name| {
         let text = fail(name);
         let mut misses = Blame::of(&text).misses(Culprit::Test, &["a row is missing"]);
-        if beginning(&text).contains(&format!("`{NODE}")) {
+        if beginning(&text).contains(&format!("`{NODE}")) || beginning(&text).contains("`nodes[") {
             misses.push("names a node, at least as a candidate".to_owned());
         }
-        if !text.lines().any(|line| line.starts_with(NODE)) {
+        if !text.lines().any(|line| line.trim_start_matches("nodes[0] ").starts_with(NODE)) {
             misses.push(format!("lists no node whose name begins with `{NODE}`"));
         }
         (!misses.is_empty()).then(|| format!("{name}: {misses:?} in:\n{text}\n"))

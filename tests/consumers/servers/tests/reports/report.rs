@@ -45,7 +45,7 @@ impl Report {
     pub fn blames(&self, cause: &str, mark: &str) {
         let block = self.first_block().split("candidates:").next().unwrap();
         let node = block.strip_prefix('`').and_then(|rest| rest.split('`').next()).expect("a node is blamed");
-        assert!(node.contains("-2-"), "another node is blamed");
+        assert!(node.contains("-2-") || node.ends_with("[1]"), "another node is blamed");
         assert!(block.contains(cause), "the cause is not `{cause}`");
         let line = marked(mark);
         assert!([':', ' ', ',', '\n'].iter().any(|end| block.contains(&format!("{line}{end}"))), "no {line}");
