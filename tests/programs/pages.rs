@@ -97,7 +97,7 @@ async fn the_page_has_the_lane_of_the_test_and_blames_only_with_proof() {
     let found = inspect(&page, "lanes", false);
     assert_eq!(found["lanes"], json!(["test", "cluster[0]", "cluster[1]", "…s_and_polls-3"]));
     assert_eq!(found["errors"], json!(["ERROR from a helper", "ERROR kv: no quorum"]));
-    assert_eq!(found["connections"], json!(["read at std/src/net/tcp.rs:1, 1.0 ms"]));
+    assert_eq!(found["connections"], json!(["read at std/src/net/tcp.rs:1 · 1.0 ms"]));
     assert_eq!(found["drawn"], json!({ "errors": 2, "connections": 1 }));
 
     let site = json!({ "node": summary["nodes"][0]["name"], "location": "src/kv.rs:1" });

@@ -20,6 +20,8 @@ for (const test of tests) {
     // The cause takes one line until it is clicked.
     const cause = row.querySelector("pre");
     cause.title = cause.textContent;
+    // The name of the test is above it.
+    cause.textContent = cause.title.replace(`peer test \`${row.querySelector("a").textContent}\` `, "");
     cause.onclick = () => cause.classList.toggle("open");
     body.append(row);
   });

@@ -127,7 +127,7 @@ function showLines(chosen = failure) {
     const row = add(lines, "div", "", event.kind.replace(/band|healed/, "fault"));
     row.classList.toggle("error", Boolean(event.error));
     row.classList.toggle("chosen", event === chosen);
-    const took = !event.took ? "" : `, ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
+    const took = !event.took ? "" : ` · ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
     add(row, "span", short(event.node)).style.color = color(event.node);
     const text = add(row, "span"), shown = withoutTimestamp(event.text);
