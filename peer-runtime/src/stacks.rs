@@ -22,4 +22,6 @@ pub(crate) use traced::garbage;
 pub(crate) use traced::{Handler, InHandler, Sample, in_handler};
 #[cfg(stacks)]
 pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
-pub(crate) use view::{Connection, Functions, NodeStacks, Stack};
+#[cfg(feature = "harness")]
+pub(crate) use view::Connection;
+pub(crate) use view::{Functions, NodeStacks, Stack};

@@ -7,4 +7,5 @@ pub(super) mod nodes;
 pub(super) mod notes;
 pub(super) mod palette;
 pub(super) mod result;
+pub(super) mod short_names;
 mod waits;

@@ -25,3 +25,6 @@ pub fn fill_heap() {
     let size = std::env::var("HEAP").map_or(0, |size| size.parse().expect("a number"));
     std::hint::black_box(vec![1_u8; size << 20].leak());
 }
+
+/// How many ports each node of the depot has.
+pub const DEPOT_PORTS: usize = 4;

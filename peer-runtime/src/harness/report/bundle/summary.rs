@@ -14,8 +14,8 @@ use crate::harness::outcome::{AttemptOutcome, Class, Finding, FirstCause, Proble
 use crate::harness::report::json;
 use crate::harness::report::object::Object;
 use crate::harness::report::render::findings;
-use crate::harness::report::render::nodes::local;
 use crate::harness::report::render::result::{Earlier, Rendered};
+use crate::harness::report::render::short_names::local;
 use crate::origin::Footprint;
 use crate::stacks::{NodeStacks, Stack};
 use crate::util::sanitize;
@@ -39,11 +39,13 @@ impl Summary<'_> {
         let Self { result, last, .. } = self;
         let (finished, details, stacks) = (result.finished, &result.details, last.peers.stacks.nodes());
         let started = SystemTime::now() - last.peers.since.map_or(last.took, |since| since.elapsed());
+        let short_names = details.short_names();
         let nodes = details.nodes.all().map(|(node, of_group)| {
             let own = stacks.iter().find(|stacks| node.is_running && stacks.node == local(&node.node));
             let name = local(&node.node);
             let errors = ErrorLines::of(&[NodeId::named(name)], &last.output, self.failed_at);
             let object = json::node_then((node, of_group))
+                .with("short_name", short_names.get(&node.id.name).to_owned())
                 .with("command_line", node.command_line.as_str())
                 .with_some("crash", node.crash.as_deref().map(plain))
                 .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
@@ -72,6 +74,7 @@ impl Summary<'_> {
             .with("cause", plain(result.cause_text().trim_end()))
             .with_some("first_cause", last.first_cause.as_ref().map(|cause| self.first_cause(cause)))
             .with_some("location", location.as_deref())
+            .with_some("rerun", details.rerun.as_deref())
             .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
             .with("barriers", &*details.nodes.barriers)
             .with_all("earlier", result.earlier.iter().map(earlier))
@@ -97,7 +100,7 @@ impl Summary<'_> {
             Object::default().with("node", &*node.name).with("location", location.to_string())
         };
         Object::default()
-            .with("text", plain(&findings::block(cause)))
+            .with("text", plain(&self.last.labels.apply(&findings::block(cause))))
             .with("class", class)
             .with_some("summary", findings::summary(cause).as_deref().map(plain))
             .with_some("node", cause.node().map(|node| &*node.name))
@@ -109,7 +112,10 @@ impl Summary<'_> {
     /// The source code at the locations of the cause, then at those of the stacks.
     fn sources<'a>(&'a self, failure: Option<&'a str>, stacks: &'a [NodeStacks]) -> Vec<Object<'a>> {
         // The same path means another file in an older release, or in an installed program.
-        let is_ours = |text: &str| !self.nodes.iter().any(|node| !node.is_of_workspace && text.contains(&node.name));
+        let foreign = self.nodes.iter().filter(|node| !node.is_of_workspace);
+        let foreign: Vec<_> =
+            foreign.flat_map(|node| [Some(&*node.name), self.last.labels.of(&node.name)]).flatten().collect();
+        let is_ours = |text: &str| !foreign.iter().any(|name| text.contains(name));
         let nodes = self.result.details.nodes.all().filter(|(node, _)| is_ours(&node.node));
         let crashes = nodes.flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
         let cause = self.result.cause.iter().filter(|cause| is_ours(cause));

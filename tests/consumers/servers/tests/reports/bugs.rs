@@ -1,4 +1,5 @@
-//! Planted bugs. The first block of each report must name the node, the cause and the line.
+//! Planted bugs. The first block of each report must name the node, the cause and the line: it `blames` them if
+//! there is a proof, and otherwise `follows` the request to them.
 
 use peer::prelude::*;
 
@@ -6,7 +7,7 @@ use crate::clients::{IMPATIENT, PATIENT, Server};
 use crate::report::Report;
 
 macro_rules! bugs {
-    ($($bug:ident: $server:ident $operation:literal => $cause:literal;)*) => {$(
+    ($($bug:ident: $server:ident $operation:literal => $verb:ident $cause:literal;)*) => {$(
         mod $bug {
             use super::*;
 
@@ -20,35 +21,35 @@ macro_rules! bugs {
 
             #[test]
             fn is_found() {
-                Report::of(module_path!()).blames($cause, stringify!($bug));
+                Report::of(module_path!()).$verb($cause, stringify!($bug));
             }
         }
     )*};
 }
 
 bugs! {
-    lock_order: Shop "order" => "has a deadlock";
-    full_channel: Shop "newsletter" => "full channel";
-    forgotten_notify: Shop "reserve" => "`Notified`";
-    busy_loop: Shop "pages" => "spins";
-    logged_panic: Shop "price" => "attempt to divide by zero";
-    read_then_write: Queue "reload" => "has a deadlock";
-    leaked_permit: Queue "query" => "waits for a semaphore";
-    actor_asks_itself: Queue "schedule" => "the reply is due from";
-    panic_in_std: Queue "lease" => "overflow when adding duration";
-    blocking_call: Queue "export" => "blocks its async runtime";
-    abort_after_panic: Queue "checksum" => "SIGABRT";
-    std_mutex_across_await: Store "session" => "the lock is held by a task";
-    thread_deadlock: Store "compact" => "has a deadlock";
-    lost_reply: Store "sync" => "does not read its client's connection";
-    closed_channel_spin: Store "drain" => "spins";
-    panic_in_connection: Store "backup" => "the key is stored";
-    missed_condvar: Shop "invoice" => "`Condvar::wait`";
-    endless_recursion: Shop "category" => "overflow";
-    middleware_holds_lock: Shop "basket" => "has a deadlock";
-    channel_cycle: Queue "batch" => "has a deadlock";
-    stuck_child: Queue "fan_out" => "wait_for";
-    poisoned_lock: Queue "count" => "index out of bounds";
-    missing_flush: Store "forward" => "`ReadLine`";
-    endless_retry: Store "confirm" => "`Sleep`";
+    lock_order: Shop "order" => blames "has a deadlock";
+    full_channel: Shop "newsletter" => follows "full channel";
+    forgotten_notify: Shop "reserve" => follows "`Notified`";
+    busy_loop: Shop "pages" => blames "spins";
+    logged_panic: Shop "price" => blames "attempt to divide by zero";
+    read_then_write: Queue "reload" => blames "has a deadlock";
+    leaked_permit: Queue "query" => follows "waits for a semaphore";
+    actor_asks_itself: Queue "schedule" => follows "the reply is due from";
+    panic_in_std: Queue "lease" => blames "overflow when adding duration";
+    blocking_call: Queue "export" => blames "blocks its async runtime";
+    abort_after_panic: Queue "checksum" => blames "SIGABRT";
+    std_mutex_across_await: Store "session" => blames "the lock is held by a task";
+    thread_deadlock: Store "compact" => blames "has a deadlock";
+    lost_reply: Store "sync" => follows "`select!`";
+    closed_channel_spin: Store "drain" => blames "spins";
+    panic_in_connection: Store "backup" => blames "the key is stored";
+    missed_condvar: Shop "invoice" => follows "`Condvar::wait`";
+    endless_recursion: Shop "category" => blames "overflow";
+    middleware_holds_lock: Shop "basket" => blames "has a deadlock";
+    channel_cycle: Queue "batch" => blames "has a deadlock";
+    stuck_child: Queue "fan_out" => follows "wait_for";
+    poisoned_lock: Queue "count" => blames "index out of bounds";
+    missing_flush: Store "forward" => follows "`ReadLine`";
+    endless_retry: Store "confirm" => follows "`Sleep`";
 }

@@ -50,7 +50,7 @@ fn reports_hold_in_other_builds() {
     report("tasks", "0").says("async tasks are missing: build the program with `debug = true`");
 
     let names = built("-Cstrip=debuginfo")("threads", "0");
-    names.says("its threads wait for each other\n  at `bank::book` in `Mutex::lock`");
+    names.says("its threads wait for each other\n  a thread waits for a lock, at `bank::book` in `Mutex::lock`");
     names.says("source lines are missing");
     built("-Cstrip=symbols")("threads", "0").says("`strip = false`");
 

@@ -200,9 +200,9 @@ macro_rules! hangs_after_answers {
 
             #[test]
             fn is_found_behind_answered_requests() {
-                Report::with(module_path!(), &[("ANSWERED", "20")]).blames($cause, stringify!($bug));
+                Report::with(module_path!(), &[("ANSWERED", "20")]).follows($cause, stringify!($bug));
                 // On a new connection, the counters may leave the answer open.
-                Report::with(module_path!(), &[("ANSWERED", "1"), ("HEAP", "0")]).blames($cause, stringify!($bug));
+                Report::with(module_path!(), &[("ANSWERED", "1"), ("HEAP", "0")]).follows($cause, stringify!($bug));
             }
         }
     )*};

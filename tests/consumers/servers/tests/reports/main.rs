@@ -3,6 +3,7 @@
 mod bugs;
 mod builds;
 mod clients;
+mod cluster;
 mod copies;
 mod innocent;
 mod ranking;

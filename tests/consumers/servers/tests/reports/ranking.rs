@@ -3,26 +3,7 @@
 use peer::prelude::*;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::Report;
-
-macro_rules! case {
-    ($name:ident, $run:expr, $check:expr) => {
-        mod $name {
-            use super::*;
-
-            #[peer_test]
-            #[ignore = "fails; run by `holds`"]
-            async fn run() -> peer::Result {
-                $run.await
-            }
-
-            #[test]
-            fn holds() {
-                $check(Report::of(module_path!()));
-            }
-        }
-    };
-}
+use crate::report::{Report, case};
 
 /// Starts servers of which one has survived a panic some time ago.
 async fn after_panic(bug: &str) -> peer::Result<u16> {
@@ -38,20 +19,18 @@ async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result
     Ok(())
 }
 
-case!(an_old_panic_is_a_note, async { after_panic("").await.and(Err("a wrong value".into())) }, |report: Report| {
-    assert_eq!(report.first_block(), "");
-    report.says("s before the failure)");
-});
-
-case!(weak_evidence_is_a_candidate, async { after_panic("").await.and(Err("timed out".into())) }, |report: Report| {
-    assert!(report.first_block().starts_with("the cause is unknown; candidates:\n"));
-    assert!(report.first_block().contains("no metrics"));
+case!(an_old_panic_is_a_proof, async { after_panic("").await.and(Err("a wrong value".into())) }, |report: Report| {
+    assert!(report.proof().contains("no metrics"));
+    report.says("s later, peer test");
 });
 
 case!(
-    a_hang_outranks_an_old_panic,
+    a_request_is_followed_behind_an_old_panic,
     async { Server::Store.request(after_panic("lost_reply").await?, "sync", IMPATIENT).await },
-    |report: Report| report.blames("does not read", "lost_reply")
+    |report: Report| {
+        assert!(report.proof().contains("no metrics") && report.proof().contains("s before the failure)"));
+        assert!(Report::has_line(report.first_block().split_once("a request to").unwrap().1, "lost_reply"));
+    }
 );
 
 case!(a_deadlock_heads_any_failure, hides_error(Server::Queue, "read_then_write", "reload"), |report: Report| {
@@ -65,7 +44,7 @@ case!(a_client_that_left_shows_the_wait, hides_error(Server::Shop, "busy_loop", 
 // A slow request that was answered would look the same.
 case!(an_ended_request_is_a_note, hides_error(Server::Shop, "forgotten_notify", "reserve"), |report: Report| {
     assert_eq!(report.first_block(), "");
-    report.says("has not answered a request");
+    report.says("perhaps unrelated: a request to");
 });
 
 #[remote]
@@ -166,7 +145,7 @@ async fn hang_after_a_tool() -> peer::Result {
     Server::Queue.request(port, "query", IMPATIENT).await
 }
 
-case!(a_finished_tool_is_no_cause, hang_after_a_tool(), |report: Report| report.blames("semaphore", "leaked_permit"));
+case!(a_finished_tool_is_no_cause, hang_after_a_tool(), |report: Report| report.follows("semaphore", "leaked_permit"));
 
 async fn fails_late() -> peer::Result {
     /// Takes as long as the backtrace of a panic can.
@@ -182,7 +161,7 @@ async fn fails_late() -> peer::Result {
 }
 
 case!(a_cancelled_request_outlasts_a_slow_unwinding, fails_late(), |report: Report| {
-    report.blames("`Notified`", "forgotten_notify");
+    report.follows("`Notified`", "forgotten_notify");
 });
 
 #[remote]

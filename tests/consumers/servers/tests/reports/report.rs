@@ -41,16 +41,68 @@ impl Report {
         before.rsplit("\n\n").next().unwrap().rsplit("to display a backtrace\n").next().unwrap()
     }
 
-    /// Asserts that it blames the second node, for `cause`, at the line that is marked with `mark`. Candidates do not count.
+    /// The first finding of the first block.
+    fn head(&self) -> &str {
+        let block = self.first_block();
+        let next = block.match_indices('\n').find(|(at, _)| !block[at + 1..].starts_with(' '));
+        &block[..next.map_or(block.len(), |(at, _)| at + 1)]
+    }
+
+    /// The first finding, which must begin with the node that it blames.
+    pub fn proof(&self) -> &str {
+        assert!(self.head().starts_with('`'), "no node is blamed");
+        self.head()
+    }
+
+    /// The first finding, which must be the path of a request.
+    pub fn path(&self) -> &str {
+        assert!(self.head().starts_with("a request to `"), "it does not begin with a request");
+        self.head()
+    }
+
+    /// Asserts that it blames the second node, for `cause`, at the line that is marked with `mark`. Only the first finding counts.
     pub fn blames(&self, cause: &str, mark: &str) {
-        let block = self.first_block().split("candidates:").next().unwrap();
-        let node = block.strip_prefix('`').and_then(|rest| rest.split('`').next()).expect("a node is blamed");
-        assert!(node.contains("-2-"), "another node is blamed");
-        assert!(block.contains(cause), "the cause is not `{cause}`");
+        Self::check(self.proof(), cause, mark);
+    }
+
+    /// Like [`blames`](Self::blames), for a report that only follows a request to the second node.
+    pub fn follows(&self, wait: &str, mark: &str) {
+        Self::check(self.path(), wait, mark);
+    }
+
+    fn check(finding: &str, cause: &str, mark: &str) {
+        let node = finding.split('`').nth(1).unwrap();
+        assert!(node.contains("-2-") || node == "nodes[1]", "it begins with another node");
+        assert!(finding.contains(cause), "the cause is not `{cause}`");
+        assert!(Self::has_line(finding, mark), "no {}", marked(mark));
+    }
+
+    pub fn has_line(text: &str, mark: &str) -> bool {
         let line = marked(mark);
-        assert!([':', ' ', ',', '\n'].iter().any(|end| block.contains(&format!("{line}{end}"))), "no {line}");
+        text.match_indices(&line).any(|(at, _)| !text[at + line.len()..].starts_with(|c: char| c.is_ascii_digit()))
     }
 }
+
+/// A test that fails, and one that checks its report.
+macro_rules! case {
+    ($name:ident, $run:expr, $check:expr) => {
+        mod $name {
+            use super::*;
+
+            #[peer_test]
+            #[ignore = "fails; run by `holds`"]
+            async fn run() -> peer::Result {
+                $run.await
+            }
+
+            #[test]
+            fn holds() {
+                $check(Report::of(module_path!()));
+            }
+        }
+    };
+}
+pub(crate) use case;
 
 fn marked(mark: &str) -> String {
     let mut files =
