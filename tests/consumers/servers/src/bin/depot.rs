@@ -92,7 +92,9 @@ async fn ask(route: &str, operation: &str, protocol: Protocol) -> Result {
     let Some((next, rest)) = route.split_at_checked(1) else { return Ok(()) };
     let (address, request) = (address(next.parse()?, protocol), format!("{operation}-{rest}"));
     match protocol {
-        Protocol::Http => drop(reqwest::Client::builder().no_proxy().build()?.get(format!("http://{address}/{request}")).send().await?),
+        Protocol::Http => drop(
+            reqwest::Client::builder().no_proxy().build()?.get(format!("http://{address}/{request}")).send().await?,
+        ),
         Protocol::Grpc => drop(QueueClient::connect(format!("http://{address}")).await?.run(request).await?),
         Protocol::Lines | Protocol::Threads => {
             let mut next = BufReader::new(TcpStream::connect(address).await?);
