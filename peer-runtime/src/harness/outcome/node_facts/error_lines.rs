@@ -1,9 +1,10 @@
 //! The distinct errors that nodes have logged.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use crate::diag::foreign::log_lines;
+use crate::diag::foreign::printed_panic::printed_location;
 use crate::diag::node_id::NodeId;
 use crate::scope::Line;
 use crate::util::truncate;
@@ -49,7 +50,13 @@ impl ErrorLines {
 
 fn distinct(nodes: &[NodeId], output: &[Line], until: Duration) -> Vec<ErrorLine> {
     let nodes: HashMap<&str, &NodeId> = nodes.iter().map(|node| (&*node.name, node)).collect();
-    let printed = output.iter().filter(|line| line.at <= until && !line.is_note());
+    // A report has the panics elsewhere. Their message is the line after their location.
+    let mut panicking = HashSet::new();
+    let printed = output.iter().filter(|line| line.at <= until && !line.is_note()).filter(|line| {
+        let is_message = !panicking.is_empty() && panicking.remove(&line.node);
+        panicking.extend(printed_location(&line.text).map(|_| &line.node));
+        !is_message
+    });
     let mut lines: Vec<(Duration, &NodeId, String)> = printed
         .filter_map(|line| Some((line.at, *nodes.get(&*line.node)?, log_lines::error_message(&line.text)?)))
         .collect();

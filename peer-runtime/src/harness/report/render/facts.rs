@@ -162,6 +162,17 @@ mod tests {
     }
 
     #[test]
+    fn a_panic_is_not_repeated_as_an_error() {
+        let facts = of_output(&[
+            (1, "n0", "thread 'kv' panicked at src/kv.rs:3:5:"),
+            (2, "n1", "ERROR no leader"),
+            (3, "n0", "assertion `left == right` failed: three are a quorum"),
+            (4, "n0", "ERROR no quorum"),
+        ]);
+        assert_eq!(lines(&facts), ["`nodes[1]` logged at 2.000s: no leader", "`nodes[0]` logged at 4.000s: no quorum"]);
+    }
+
+    #[test]
     fn a_long_message_is_shortened() {
         let lines = lines(&of_output(&[(1, "n0", &format!("ERROR {}", "é".repeat(9000)))]));
         assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {} ..", "é".repeat(100))]);
