@@ -40,7 +40,9 @@ fn a_node_has_the_label_of_the_source_also_after_a_restart() {
 #[test]
 fn live_output_has_the_label_and_the_name() {
     for target in BOTH {
-        fail(target, &["--nocapture"]).0.says(&[&format!("\ncluster[1] {target}-lanes-prints_and_polls-2-")]);
+        let output = fail(target, &["--nocapture"]).0.text();
+        let start = format!("cluster[1] {target}-lanes-prints_and_polls-2-");
+        assert!(output.lines().any(|line| line.starts_with(&start) && line.contains(" | 2026")), "{output}");
     }
     let (ran, ..) = fail(BOTH[0], &["--nocapture", "--format=json"]);
     let line = ran.stdout.lines().find(|line| line.contains("no quorum")).unwrap();
