@@ -5,7 +5,8 @@ const UNKNOWN: &str = "the cause is unknown; candidates:";
 /// Begins a first cause that blames the test.
 const WAITING: &str = "the test was still waiting ";
 /// Follows a first cause, and begins weaker evidence.
-const CANDIDATES: &str = "other candidates:";
+const CANDIDATES: &str = "candidates:";
+const FACTS: &str = "facts about the nodes:";
 
 /// What a report blames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +43,10 @@ impl Blame {
         let failure = std::iter::once(&lines[at]).chain(details).copied().collect::<Vec<_>>().join("\n");
         // libtest prints the test's own panic before the report.
         let is_cause = |line: &str| ["`", UNKNOWN, WAITING].iter().any(|start| line.starts_with(start));
-        let cause = lines[..at].iter().skip_while(|line| !is_cause(line)).take_while(|line| **line != CANDIDATES);
+        let cause = lines[..at]
+            .iter()
+            .skip_while(|line| !is_cause(line))
+            .take_while(|line| ![CANDIDATES, FACTS].contains(line));
         let cause = cause.copied().collect::<Vec<_>>().join("\n");
         if let Some(name) = cause.strip_prefix('`') {
             Self { culprit: node(name), block: cause }
@@ -119,13 +123,13 @@ mod tests {
     #[test]
     fn a_first_cause_blames_its_node() {
         assert!(is_caught(&[DEADLOCK, TIME_OUT]));
-        assert!(is_caught(&[DEADLOCK, "other candidates:\n  ", SPINS, TIME_OUT]));
+        assert!(is_caught(&[DEADLOCK, "candidates:\n  ", SPINS, TIME_OUT]));
         assert!(is_caught(&["\nthread 'a' panicked at a.rs:3:5:\nno row\n", DEADLOCK, "0.050s later, ", ASSERTION]));
     }
 
     #[test]
     fn a_candidate_is_not_blamed() {
-        let wrong = [SPINS, "other candidates:\n  ", DEADLOCK, TIME_OUT];
+        let wrong = [SPINS, "candidates:\n  ", DEADLOCK, TIME_OUT];
         assert_eq!((blame(&wrong).culprit, is_caught(&wrong)), (Node(1), false));
         let unknown = [UNKNOWN, "\n  ", DEADLOCK, TIME_OUT];
         assert_eq!((blame(&unknown).culprit, is_caught(&unknown)), (Unknown, false));
@@ -134,7 +138,7 @@ mod tests {
     #[test]
     fn the_cause_and_the_line_must_be_in_the_block_that_blames() {
         let other = "`kv-a-2-70` has a thread that spins, at log.rs:5:1\n";
-        let blame = blame(&[other, "other candidates:\n  ", DEADLOCK, TIME_OUT]);
+        let blame = blame(&[other, "candidates:\n  ", DEADLOCK, TIME_OUT]);
         let misses = blame.misses(Node(2), &["deadlock", "kv.rs:26:"]);
         assert_eq!(misses, ["does not say `deadlock`", "does not say `kv.rs:26:`"]);
     }

@@ -14,31 +14,16 @@ struct Way {
     cause: &'static str,
     /// Whether a line of the source is marked with the name of the way.
     has_line: bool,
-    /// Whether the report says all of it today.
-    is_caught: bool,
-    /// What the report blames on the same node instead, if the machine is busy.
-    when_busy: Option<&'static str>,
 }
 
 const fn way(name: &'static str, node: u8, cause: &'static str) -> Way {
-    Way { name, node, cause, has_line: true, is_caught: true, when_busy: None }
+    Way { name, node, cause, has_line: true }
 }
 
 impl Way {
     /// A way without a line to blame.
     const fn without_line(self) -> Self {
         Self { has_line: false, ..self }
-    }
-
-    /// A way whose report does not say all of it.
-    const fn missed(self) -> Self {
-        Self { is_caught: false, ..self }
-    }
-
-    /// On a busy machine, the origin looks at a node that aborts for more than a second. The first panic is then too
-    /// old to be the cause: the report blames `instead`, and has that panic in a comment. The way counts as missed.
-    const fn missed_when_busy(self, instead: &'static str) -> Self {
-        Self { when_busy: Some(instead), ..self.missed() }
     }
 }
 
@@ -52,7 +37,7 @@ const WAYS: &[Way] = &[
     way("panics::panic_in_detached_task", 2, "the disk is full"),
     way("panics::panic_in_thread", 2, "the disk is full"),
     way("panics::panic_in_drop", 2, "the snapshot is still in use"),
-    way("panics::panic_while_panicking", 2, "the log has a gap").missed_when_busy("the snapshot is still in use"),
+    way("panics::panic_while_panicking", 2, "the log has a gap"),
     way("crashes::abort", 2, "SIGABRT"),
     way("crashes::sigsegv", 2, "SIGSEGV"),
     way("crashes::sigsegv_in_thread", 2, "SIGSEGV"),
@@ -137,12 +122,6 @@ fn judge(way: &Way, output: &str) -> Vec<String> {
     Blame::of(output).misses(culprit, &parts)
 }
 
-/// Whether a report blames the node of a way for `instead`, and still mentions the cause and its line.
-fn blames_instead(way: &Way, instead: &str, output: &str) -> bool {
-    let mentions = |line: &str| line.contains(way.cause) && line.contains(&marked(way.name));
-    Blame::of(output).misses(Culprit::Node(way.node), &[instead]).is_empty() && beginning(output).lines().any(mentions)
-}
-
 /// Judges all ways, four at a time. `judge` returns what is wrong, if anything.
 fn judge_all<T: Sync>(ways: &[T], judge: impl Fn(&T) -> Option<String> + Sync) {
     let (next, wrong) = (Mutex::new(ways.iter()), Mutex::new(String::new()));
@@ -165,13 +144,7 @@ fn reports_begin_with_the_cause() {
     judge_all(WAYS, |way| {
         let text = fail(way.name);
         let misses = judge(way, &text);
-        let is_caught = misses.is_empty() && way.when_busy.is_none();
-        println!("{:<42} {}", way.name, if is_caught { "caught" } else { "missed" });
-        let is_expected = match way.when_busy {
-            Some(instead) => misses.is_empty() || blames_instead(way, instead, &text),
-            None => is_caught == way.is_caught,
-        };
-        (!is_expected).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, beginning(&text)))
+        (!misses.is_empty()).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, beginning(&text)))
     });
 }
 
@@ -182,7 +155,13 @@ fn no_report_accuses_an_innocent_node() {
     judge_all(&names.collect::<Vec<_>>(), |name| {
         let text = fail(name);
         let mut misses = Blame::of(&text).misses(Culprit::Test, &["a row is missing"]);
-        if beginning(&text).contains(&format!("`{NODE}")) || beginning(&text).contains("`nodes[") {
+        // The errors that a node has logged are facts.
+        let has_facts = beginning(&text).contains("the cause is unknown; facts about the nodes:\n");
+        let mut said = beginning(&text).lines().filter(|line| !(has_facts && line.starts_with("  `nodes[1]` logged ")));
+        if has_facts != name.contains("logs_errors") {
+            misses.push("has facts although the node logged no error, or the reverse".to_owned());
+        }
+        if said.any(|line| line.contains(&format!("`{NODE}")) || line.contains("`nodes[")) {
             misses.push("names a node, at least as a candidate".to_owned());
         }
         if !text.lines().any(|line| line.trim_start_matches("nodes[0] ").starts_with(NODE)) {

@@ -203,7 +203,7 @@ fn only_the_returned_error_that_failed_the_test_is_named() {
     for (name, function, other) in [("unwrapped_error", "put", "flush"), ("propagated_error", "flush", "put")] {
         let (report, _) = fail(name);
         let names =
-            |function| report.lines().any(|it| it.contains(" returned this error from ") && it.contains(function));
+            |function| report.lines().any(|it| it.contains(" returned an error from ") && it.contains(function));
         assert!(names(function) && !names(other), "{report}");
     }
 }

@@ -59,14 +59,11 @@ pub(crate) struct Broken {
     /// The node that went down, and what it wrote last.
     pub(crate) node: Option<String>,
     pub(crate) output: String,
-    /// The limit that has passed. It is not sent to nodes.
-    #[serde(skip)]
-    pub(crate) waited: Option<Duration>,
 }
 
 impl Broken {
     pub(crate) fn new(why: Break, text: impl Into<String>) -> Self {
-        Self { why, text: text.into(), hint: None, node: None, output: String::new(), waited: None }
+        Self { why, text: text.into(), hint: None, node: None, output: String::new() }
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -74,8 +71,8 @@ impl Broken {
     }
 
     fn error(self, name: &str) -> Error {
-        let Self { why, text, hint, node, output, waited } = self;
-        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).after(waited).output(output);
+        let Self { why, text, hint, node, output } = self;
+        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).output(output);
         if let Some(hint) = hint {
             error = error.hint(hint);
         }

@@ -45,8 +45,6 @@ struct Repr {
     operation: Operation,
     node: Option<String>,
     what: String,
-    /// The limit of a wait that has timed out.
-    waited: Option<Duration>,
     /// Advises a longer limit. It precedes `hint`.
     timeout_hint: Option<&'static str>,
     hint: Option<String>,
@@ -109,16 +107,7 @@ impl Error {
     /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what happened.
     pub(crate) fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
         let (operation, what) = (operation.into(), what.into());
-        Self(Box::new(Repr {
-            kind,
-            operation,
-            node: None,
-            what,
-            waited: None,
-            timeout_hint: None,
-            hint: None,
-            output: None,
-        }))
+        Self(Box::new(Repr { kind, operation, node: None, what, timeout_hint: None, hint: None, output: None }))
     }
 
     /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
@@ -138,21 +127,7 @@ impl Error {
 
     pub(crate) fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
         let what = format!("no {waited_for} within {}", timeouts::display(limit));
-        Self::new(ErrorKind::Timeout, operation, what).after(Some(limit))
-    }
-
-    /// Records the limit of the wait that has timed out.
-    pub(crate) fn after(mut self, limit: Option<Duration>) -> Self {
-        self.0.waited = limit;
-        self
-    }
-
-    /// How long the operation has waited, if this error is its time-out.
-    pub(crate) fn waited(&self) -> Option<Duration> {
-        match &self.0.kind {
-            ErrorKind::BootFailed(failure) => failure.waited(),
-            _ => self.0.waited,
-        }
+        Self::new(ErrorKind::Timeout, operation, what)
     }
 
     /// Adds the advice to set a longer limit.
@@ -416,9 +391,8 @@ mod tests {
     }
 
     #[test]
-    fn a_time_out_knows_its_limit_and_can_lose_its_hint() {
+    fn a_time_out_can_lose_its_hint() {
         let error = Error::timeout("a call", Duration::from_secs(5), "reply").timeout_hint("wait longer");
-        assert_eq!([error.waited(), Error::bad_option(String::new()).waited()], [Some(Duration::from_secs(5)), None]);
         assert_eq!(error.clone().without_timeout_hint().to_string(), "a call failed: no reply within 5s");
         let error = error.hint("check the address");
         assert!(error.to_string().ends_with("5s\n  help: wait longer\ncheck the address"));

@@ -143,7 +143,7 @@ impl Cluster {
             }
             None => {
                 let what = format!("the handshake took longer than {}", timeouts::display(HANDSHAKE));
-                failed(node, ErrorKind::Timeout, what).after(Some(HANDSHAKE))
+                failed(node, ErrorKind::Timeout, what)
             }
         };
         self.peers.lock().fail(node, attempt, &error);
@@ -346,9 +346,7 @@ impl Cluster {
             && io_thread::within(Deadline::after(QUEUE_SPACE), connection.has_room()).await.is_none()
         {
             let what = format!("the node has read no message for {}", timeouts::display(QUEUE_SPACE));
-            return Err(Error::new(ErrorKind::Timeout, "sending a message", what)
-                .after(Some(QUEUE_SPACE))
-                .on(node.as_str()));
+            return Err(Error::new(ErrorKind::Timeout, "sending a message", what).on(node.as_str()));
         }
         Ok(())
     }

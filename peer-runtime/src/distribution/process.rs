@@ -171,7 +171,7 @@ impl Process {
             let what = "the process has ended: its node has stopped, or another process has killed it";
             return self.error(ErrorKind::NoProcess(None), what);
         }
-        self.error(ErrorKind::Timeout, format!("no {what} within {}", timeouts::display(timeout))).after(Some(timeout))
+        self.error(ErrorKind::Timeout, format!("no {what} within {}", timeouts::display(timeout)))
     }
 
     /// Links this process with another one, on any node. If the other one ends, this one receives [`Signal::Exit`], and the
@@ -305,8 +305,7 @@ impl Process {
                 let reason = Term::decode(&reason).map_or_else(|problem| problem.to_string(), |term| term.to_string());
                 Err(failed(ErrorKind::NoConnection(None), format!("the server is gone: {reason}")))
             }
-            _ => Err(failed(ErrorKind::Timeout, format!("no reply within {}", timeouts::display(timeout)))
-                .after(Some(timeout))),
+            _ => Err(failed(ErrorKind::Timeout, format!("no reply within {}", timeouts::display(timeout)))),
         }
     }
 }

@@ -156,7 +156,6 @@ impl<'a> Player<'a> {
         let when = last.map_or_else(|| "before the first fault".to_owned(), |step| format!("after `{step}` had ended"));
         let problem = problem.map(|problem| format!("\nthe last attempt: {problem}")).unwrap_or_default();
         error(ErrorKind::Timeout, format!("{what} within {}, {when}{problem}", timeouts::display(self.recovery)))
-            .after(Some(self.recovery))
             .hint("if the cluster needs more time, raise `Nemesis::recovery`")
     }
 }

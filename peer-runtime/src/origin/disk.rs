@@ -56,10 +56,8 @@ impl Disk {
     pub async fn held(&self) -> Result<PathBuf, Error> {
         let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
         let error = |kind, what| self.0.current().error(kind, "held", what);
-        held.ok_or_else(|| {
-            error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))).after(Some(HELD))
-        })?
-        .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
+        held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
+            .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
     }
 
     /// Makes every sync wait for `delay` before it takes effect. Lasts until [`heal`](Self::heal), also over a restart.

@@ -104,5 +104,5 @@ where
 fn expired(limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
     let which = if looks == 1 { "the only attempt".to_owned() } else { format!("the last of {looks} attempts") };
     let what = format!("no success within {}; {which}: {last}", display(limit));
-    Error::new(ErrorKind::Timeout, format!("`eventually` at {at}"), what).after(Some(limit))
+    Error::new(ErrorKind::Timeout, format!("`eventually` at {at}"), what)
 }

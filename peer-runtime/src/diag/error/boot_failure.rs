@@ -51,14 +51,6 @@ pub(crate) enum BootPhase {
 }
 
 impl BootFailure {
-    /// The limit of the boot, if it has timed out.
-    pub(super) fn waited(&self) -> Option<Duration> {
-        match self {
-            Self::Down { reason: Reason::BootTimeout, timeout, .. } => Some(*timeout),
-            _ => None,
-        }
-    }
-
     pub(crate) fn reason(&self) -> Option<&Reason> {
         match self {
             Self::Spawn(_) | Self::Host(_) => None,

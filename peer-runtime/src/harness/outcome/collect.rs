@@ -28,7 +28,9 @@ pub(super) struct Failure<'a> {
 impl Failure<'_> {
     /// Leaves out events that the test knows of, or that its failure shows.
     pub(super) fn evidence(&self) -> Evidence {
-        let (text, hang) = (self.problem.to_string(), self.peers.stacks.hang());
+        let (text, mut hang) = (self.problem.to_string(), self.peers.stacks.hang());
+        // The error of a client may have the address of its server.
+        hang.requests.sort_by_key(|request| !mentions(&text, &format!(":{}", request.port)));
         let symptom = self.symptom(&text);
         let (exits, calls) = (self.exits(), self.calls(&hang, &text));
         let panics = self.panics(&text, &symptom, &exits);

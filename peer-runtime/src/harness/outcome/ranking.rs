@@ -34,6 +34,11 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         // A tool may just have finished its work, so it comes last.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
+    // A request that does not lead to a proof may be a subscription, and one that does says enough.
+    let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
+    if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
+        paths = vec![path.clone()];
+    }
     let mut proofs = counted(proofs);
     // What else is wrong after a crash may follow from it.
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
@@ -108,7 +113,8 @@ fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
 
 /// Begins a cycle on the node that the test has asked.
 fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
-    let asked = evidence.symptom.nodes.first().or(evidence.hang.requests.first().map(|request| &request.node));
+    let request = evidence.hang.requests.iter().find(|request| request.chain.end == End::Cycle);
+    let asked = evidence.symptom.nodes.first().or(request.map(|request| &request.node));
     let mut cycle = cycle.clone();
     let on_node = |at: usize| Some(&cycle.members[at % cycle.members.len()].node) == asked;
     let first = (0..cycle.members.len()).find(|at| on_node(*at) && !on_node(at + cycle.members.len() - 1));

@@ -42,13 +42,12 @@ impl TimeoutReport<'_> {
             let node = node.clone().at_barriers(at.map(|wait| (wait.name.clone(), wait.time)).collect());
             let _ = write!(text, "\n  `{}`: {}", node.node(), node.doing());
         }
-        let timed_out = |text| Broken { waited: Some(self.limit), ..Broken::new(Break::TimedOut, text) };
-        let Some(origin) = origin else { return timed_out(text) };
+        let Some(origin) = origin else { return Broken::new(Break::TimedOut, text) };
         let _ = write!(text, "\n  {origin} itself");
         for Wait { name, time, .. } in waits.iter().filter(|wait| wait.who == Who::Origin) {
             let _ = write!(text, ", at barrier `{name}`, for {}", timeouts::tenths(*time));
         }
-        let broken = timed_out(text);
+        let broken = Broken::new(Break::TimedOut, text);
         if meeting.members == Members::All {
             return broken.hint(format!(
                 "{origin} must arrive, too; if it should not, use `.among_nodes()` in all participants"

@@ -74,6 +74,9 @@ fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounter
     if now.sent.bytes.checked_sub(PREFACE).is_some_and(is_handshake) && is_handshake(now.received.bytes) {
         return None;
     }
+    if now.sent.bytes < PREFACE {
+        return plain_request(now, at);
+    }
     let (sent, received) = (Traffic::between(before.sent, now.sent), Traffic::between(before.received, now.received));
     let has_response = !received.is_control() && !is_handshake(now.received.bytes);
     if sent.is_control() {
@@ -210,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_request_behind_answered_ones_is_unanswered() {
-        assert!((18..200).all(|size| status(&[&[Send(size)]]) == Some(Unanswered)));
+        assert!((1..200).all(|size| status(&[&[Send(size)]]) == Some(Unanswered)));
         for between in [&[][..], &[Wait(4)], &[Read]] {
             let steps = [&[Send(90), Receive(120)], between, &[Send(90), Read, Wait(40), Ack]];
             assert_eq!(status(&steps), Some(Unanswered));

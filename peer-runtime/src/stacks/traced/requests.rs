@@ -42,8 +42,18 @@ pub(super) struct Unanswered {
 
 impl Clients<'_> {
     /// The last request on a connection to a node.
-    pub(super) fn last_request(self, connection: &Tracked, node: usize) -> Option<Seen> {
+    pub(super) fn last_request(self, connection: &Tracked, node: usize, chains: Option<&Chains<'_>>) -> Option<Seen> {
+        // A server on hyper may have a protocol of its own, too.
+        let is_users = chains.and_then(|it| Some((it.graph, it.graph.across(connection.endpoint, None)?))).is_some_and(
+            |(graph, edge)| {
+                let mut actors = graph.holders(edge.key).iter().map(|holder| graph.actor(holder.id)).peekable();
+                edge.link == Link::Connection
+                    && actors.peek().is_some()
+                    && actors.all(|actor| !actor.frames.is_empty() && !actor.is_handler)
+            },
+        );
         match self.framings[node] {
+            Framing::Http2 if is_users => connection.plain,
             Framing::Http2 => connection.framed,
             Framing::Plain => connection.plain,
             Framing::Unknown => [connection.framed?, connection.plain?].into_iter().min_by_key(|it| it.request.status),
@@ -57,7 +67,7 @@ impl Clients<'_> {
         let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
             .filter_map(|connection| {
                 let node = server(nodes.iter().map(|node| node.sockets), connection.endpoint)?;
-                let seen = self.last_request(connection, node)?;
+                let seen = self.last_request(connection, node, Some(chains))?;
                 (seen.may_explain(self.failed_at) && seen.age() >= YOUNGEST).then_some((
                     connection.endpoint,
                     node,
@@ -83,7 +93,7 @@ impl Clients<'_> {
             for socket in state.sockets.open.values().chain(&state.sockets.unaccepted) {
                 let client = socket.endpoint.other();
                 let own = self.connections.iter().rfind(|it| it.endpoint == client);
-                let last = own.and_then(|own| self.last_request(own, node));
+                let last = own.and_then(|own| self.last_request(own, node, Some(chains)));
                 let may_wait = own.map_or(socket.is_hung_up && graph.socket(client).is_none(), |_| {
                     last.is_some_and(|last| {
                         last.request.status != Status::Answered || self.framings[node] == Framing::Http2

@@ -70,14 +70,14 @@ impl Sampled {
         if let Some(past) = past.as_ref().filter(|_| all.iter().any(|node| node.earlier.is_some())) {
             let then: Vec<_> =
                 self.nodes.iter().zip(&all).map(|(node, it)| self::state(node, it, Some(past))).collect();
-            let earlier = Findings::of(&then, clients, functions);
+            let mut earlier = Findings::of(&then, clients, functions);
             if says_more(&earlier.hang, &findings.hang) {
-                (findings, shown, age) = (earlier, then, Some(failed_at.saturating_duration_since(past.at)));
+                age = Some(failed_at.saturating_duration_since(past.at));
+                date(&mut earlier.hang, &findings.hang, age);
+                (findings, shown) = (earlier, then);
             }
         }
         let Findings { mut hang, marks } = findings;
-        hang.requests.iter_mut().for_each(|request| request.age = age);
-        hang.cycles.iter_mut().for_each(|cycle| cycle.age = age);
         hang.stopped = self.nodes.iter().filter(|node| node.sample.is_stopped()).map(|node| node.id.clone()).collect();
         hang.missing = self.missing(&now, &all);
         let view = |(at, (state, node)): (usize, (&NodeState<'_>, &Inspection))| {
@@ -152,11 +152,22 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
     !hides && shown(earlier) > shown(now)
 }
 
+/// Gives an age to what the copies show and the present does not.
+fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>) {
+    for request in &mut earlier.requests {
+        request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));
+    }
+    for cycle in &mut earlier.cycles {
+        cycle.age =
+            age.filter(|_| !now.cycles.iter().any(|it| cycle.members.iter().all(|member| it.members.contains(member))));
+    }
+}
+
 /// The connections of this process that lead to these nodes.
 fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Connection> {
     let connection = |tracked @ Tracked { endpoint, seen, .. }| {
         let node = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
-        let unanswered_since = clients.last_request(&tracked, node).and_then(|last| last.unanswered_since());
+        let unanswered_since = clients.last_request(&tracked, node, None).and_then(|last| last.unanswered_since());
         Some(Connection { node: nodes[node].id.clone(), port: endpoint.remote.port(), seen, unanswered_since })
     };
     clients.connections.iter().copied().filter_map(connection).collect()

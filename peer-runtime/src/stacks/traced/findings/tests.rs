@@ -1,1 +1,147 @@
+use std::time::{Duration, Instant};
 
+use super::super::actor::{Holding, Wait};
+use super::super::connections::{Seen, Tracked};
+use super::super::exchange::{self, Status};
+use super::super::requests::Framing;
+use super::super::sockets::{Endpoint, Socket, Sockets};
+use super::*;
+use crate::diag::node_id::NodeId;
+use crate::diag::stack_frame::StackFrame;
+use crate::stacks::hang::{End, Party, WayOut};
+
+/// The port of the test's connection to the first node.
+const TEST: u16 = 999;
+
+/// An actor at this line.
+fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
+    let frames = [StackFrame::at(format!("kv::f{line}"), &format!("src/kv.rs:{line}"), "")].into();
+    Actor {
+        frames,
+        waits: waits.to_vec(),
+        holds: holds.iter().copied().map(Holding::Sure).collect(),
+        ..Actor::default()
+    }
+}
+
+fn lock(address: u64) -> Wait {
+    Wait { kind: WaitKind::Lock, resource: Some(Resource::Memory(address)) }
+}
+
+fn io(port: u16) -> Wait {
+    Wait { kind: WaitKind::Io, resource: Some(socket(port)) }
+}
+
+/// Either end of the connection whose client has this port.
+fn socket(port: u16) -> Resource {
+    Resource::Socket(port.into())
+}
+
+fn endpoint(local: u16, remote: u16) -> Endpoint {
+    Endpoint::new(([127, 0, 0, 1], local).into(), ([127, 0, 0, 1], remote).into())
+}
+
+/// What these nodes show while the test waits for the first one. Each connection is the port of its client, the node that has
+/// that, and the node that it leads to. A node listens on the port with its position.
+fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
+    let open = |endpoint, is_listener| Socket { endpoint, is_listener, is_hung_up: false, has_unread_data: false };
+    let mut sockets = vec![Sockets::default(); nodes.len()];
+    for (port, sockets) in (0..).zip(&mut sockets) {
+        sockets.open.insert(0, open(endpoint(port, 0), true));
+    }
+    sockets[0].open.insert(TEST.into(), open(endpoint(0, TEST), false));
+    for &(port, from, to) in connections {
+        let client = endpoint(port, to.try_into().unwrap());
+        sockets[from].open.insert(port.into(), open(client, false));
+        sockets[to].open.insert(port.into(), open(client.other(), false));
+    }
+    let ids: Vec<_> = (0..nodes.len()).map(|at| NodeId::named(&at.to_string())).collect();
+    let states: Vec<_> =
+        (0..nodes.len()).map(|at| NodeState { id: &ids[at], actors: nodes[at], sockets: &sockets[at] }).collect();
+    let sent_at = Instant::now();
+    let at = sent_at + Duration::from_secs(3);
+    let seen = Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at });
+    let connections = [Tracked { endpoint: endpoint(TEST, 0), seen: [sent_at, at], framed: seen, plain: seen }];
+    let clients = Clients { connections: &connections, framings: &vec![Framing::Plain; nodes.len()], failed_at: at };
+    Findings::of(&states, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang
+}
+
+fn lines(parties: &[Party]) -> Vec<u32> {
+    parties.iter().map(|party| party.trace.location().unwrap().line).collect()
+}
+
+fn cycles(actors: &[Actor]) -> Vec<(Vec<u32>, Option<WayOut>)> {
+    found(&[actors], &[]).cycles.iter().map(|cycle| (lines(&cycle.members), cycle.way_out)).collect()
+}
+
+#[test]
+fn a_cycle_of_locks_is_a_deadlock_unless_something_can_end_it() {
+    let [one, two, three] = [1, 2, 3].map(Resource::Memory);
+    let (first, second) = (actor(1, &[lock(1)], &[two]), actor(2, &[lock(2)], &[one, three]));
+    let with = |other: Actor| cycles(&[first.clone(), other]);
+    assert_eq!(cycles(&[actor(9, &[lock(3)], &[]), first.clone(), second.clone()]), [(vec![2, 1], None)]);
+    assert_eq!(cycles(&[actor(1, &[lock(1)], &[one])]), [(vec![1], None)]);
+    assert_eq!(with(actor(2, &[], &[one])), []);
+    assert_eq!(cycles(&[first.clone(), second.clone(), actor(3, &[], &[two])]), [], "another may hold it");
+    assert_eq!(with(Actor { progress: Progress::Moves, ..second.clone() }), []);
+    assert_eq!(with(actor(2, &[lock(2), lock(3)], &[one])), [(vec![1, 2], Some(WayOut::Other))]);
+    assert_eq!(with(Actor { has_timeout: true, ..second }), [(vec![1, 2], Some(WayOut::Timer))]);
+}
+
+#[test]
+fn a_cycle_leads_over_connections() {
+    let first = [actor(1, &[io(101)], &[socket(TEST), Resource::Memory(7)]), actor(4, &[lock(7)], &[socket(103)])];
+    // Equal addresses in other nodes are other locks.
+    let second = [actor(2, &[io(102)], &[socket(101)]), actor(8, &[], &[Resource::Memory(7)])];
+    let hang =
+        found(&[&first, &second, &[actor(3, &[io(103)], &[socket(102)])]], &[(101, 0, 1), (102, 1, 2), (103, 2, 0)]);
+    assert_eq!((lines(&hang.cycles[0].members), hang.cycles[0].holds_up_request), (vec![1, 2, 3, 4], true));
+}
+
+#[test]
+fn two_readers_of_one_connection_are_no_cycle() {
+    let [first, second] = [1, 2].map(|line| [actor(line, &[io(101)], &[socket(101), socket(TEST)])]);
+    let hang = found(&[&first, &second], &[(101, 0, 1)]);
+    assert_eq!((hang.cycles.len(), lines(&hang.requests[0].chain.parties)), (0, vec![1, 2]));
+}
+
+#[test]
+fn a_request_of_http2_leads_to_the_handler_of_its_stream() {
+    let reply = Wait { kind: WaitKind::Reply, resource: Some(Resource::Memory(5)) };
+    let stream = |id| Resource::Stream(9, id);
+    let connection = Actor { holds: vec![Holding::Multiplexer(9), Holding::Sure(socket(101))], ..Actor::default() };
+    let waits = [Wait { kind: WaitKind::Io, resource: Some(stream(3)) }];
+    let sender = Actor { frames: [].into(), ..actor(0, &waits, &[stream(3), Resource::Memory(5)]) };
+    let client = [actor(1, &[reply], &[socket(TEST)]), connection.clone(), sender];
+    let server = [actor(21, &[], &[stream(1)]), actor(23, &[], &[stream(3)]), actor(25, &[], &[stream(5)]), connection];
+    assert_eq!(lines(&found(&[&client, &server], &[(101, 0, 1)]).requests[0].chain.parties), [1, 23]);
+}
+
+#[test]
+fn neither_a_waiter_nor_a_guess_is_named_as_the_holder() {
+    let thread = |actor| Actor { is_thread: true, ..actor };
+    let guessed = Actor { holds: vec![Holding::Guess(1)], ..actor(3, &[], &[]) };
+    let actors = [actor(1, &[lock(1)], &[socket(TEST)]), actor(2, &[lock(1)], &[]), guessed].map(thread);
+    let chain = found(&[&actors], &[]).requests.remove(0).chain;
+    let End::AnyOf(unordered) = chain.end else { panic!("{chain:?}") };
+    assert_eq!((lines(&chain.parties), lines(&unordered)), (vec![1], vec![2, 3]));
+}
+
+#[test]
+fn a_lock_that_changes_hands_is_no_suspect() {
+    let suspects = |progress| {
+        let holder = Actor { progress, ..actor(2, &[], &[Resource::Memory(1)]) };
+        found(&[&[actor(1, &[lock(1)], &[]), holder]], &[]).suspects.len()
+    };
+    assert_eq!([suspects(Progress::Moves), suspects(Progress::None)], [0, 1]);
+}
+
+#[test]
+fn a_task_is_missing_only_if_all_other_nodes_have_it() {
+    let (id, sockets, actors) = (NodeId::named("a"), Sockets::default(), [Actor { spawned: 7, ..actor(1, &[], &[]) }]);
+    let (all, none) = (BTreeSet::from([7]), BTreeSet::new());
+    let has = (NodeState { id: &id, actors: &actors, sockets: &sockets }, &all);
+    let lacks = (NodeState { actors: &[], ..has.0 }, &none);
+    let counts = [&[has, lacks, has][..], &[has, lacks, lacks], &[has, lacks], &[has; 3]].map(|it| missing(it).len());
+    assert_eq!(counts, [1, 0, 0, 0]);
+}

@@ -45,6 +45,8 @@ const GIVES_UP: Duration = Duration::from_secs(4);
 async fn hangs(bug: &str, protocol: usize, request: &str) -> peer::Result {
     let depot = Depot::start(bug).await?;
     let _subscription = depot.open(2, "watch")?;
+    // The kernel dates a request by a clock that ticks every few milliseconds.
+    servers::work(50).await;
     depot.ask(1, protocol, request, if protocol < LINES { GIVES_UP } else { IMPATIENT }).await
 }
 
