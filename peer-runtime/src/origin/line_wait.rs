@@ -243,8 +243,7 @@ async fn wait(
     };
     let unfinished = reader.lock().unfinished();
     let is_unfinished = unfinished.iter().any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
-    let waited = (kind == ErrorKind::Timeout).then_some(timeout);
-    let error = peer.error(kind, operation(&pattern), what).after(waited);
+    let error = peer.error(kind, operation(&pattern), what);
     Err(if is_unfinished {
         error.hint("the line is there but has no line break yet: poll `output()` with `eventually`")
     } else {
