@@ -144,12 +144,12 @@ impl WaitKind {
     }
 }
 
-/// A kind of thread or task that a node lacks, although all other nodes with its executable have it.
+/// A kind of thread or task of which a node has fewer than all other nodes with its executable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Missing {
     pub(crate) node: NodeId,
-    /// How many nodes have it.
-    pub(crate) others: usize,
+    /// How many it has, and how many each of the others has.
+    pub(crate) counts: [usize; 2],
     /// One of those that the others have.
     pub(crate) example: Party,
 }

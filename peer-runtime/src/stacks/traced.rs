@@ -15,6 +15,7 @@ mod inspect;
 mod listing;
 mod looks;
 mod memory;
+mod missing;
 mod module;
 mod movement;
 mod names;

@@ -3,12 +3,17 @@
 use crate::util::truncate;
 
 /// How clients say that they gave up. A socket's time-out is `EAGAIN`.
-const TIMEOUTS: [&str; 10] = [
+const TIMEOUTS: [&str; 15] = [
     "timed out",
     "timedout",
     "timeout",
     "time-out",
     " within ",
+    " in ",
+    " after ",
+    "no reply",
+    "no answer",
+    "no response",
     " in time",
     "elapsed",
     "deadline",
@@ -73,6 +78,10 @@ fn completes(words: &str, rest: &str) -> bool {
             true
         }
         " within " => unit.len() < rest.len() && unit.trim_start().starts_with(['s', 'm', 'h', 'µ']),
+        " in " | " after " => {
+            let unit = unit.trim_start().split(|c: char| !c.is_alphabetic()).next().filter(|_| unit.len() < rest.len());
+            unit.is_some_and(|unit| ["s", "ms", "sec", "secs", "second", "seconds", "min", "minutes"].contains(&unit))
+        }
         " in time" => !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'),
         _ => !rest.starts_with('_'),
     }
@@ -94,10 +103,19 @@ mod tests {
             "no leader within 200ms",
             "no leader within a second",
             "it did not answer in time.",
+            "only 40 of 130 updates arrived in 3 s",
+            "gave up after 500ms",
+            "no reply from the leader",
         ] {
             assert!(mentions_timeout(text), "{text}");
         }
-        for text in ["rows are not in timestamp order", "not within range", "not within 5 % of the mean"] {
+        for text in [
+            "rows are not in timestamp order",
+            "not within range",
+            "a gap in 3 segments",
+            "lost after 2 restarts",
+            "not within 5 % of the mean",
+        ] {
             assert!(!mentions_timeout(text), "{text}");
         }
         for text in ["election_timeout > 5", "config.timeout == 5", "failed\n  left: Config { timeout: 5 }"] {

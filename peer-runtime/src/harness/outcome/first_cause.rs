@@ -14,7 +14,7 @@ pub(crate) struct FirstCause {
     /// What is wrong whatever the test did. The first one is the cause.
     pub(crate) proofs: Vec<Counted>,
     /// Where the test, or what it had asked for, was waiting. These are facts, and no blame.
-    pub(crate) paths: Vec<Finding>,
+    pub(crate) paths: Vec<Counted>,
     /// Empty if there is a proof, like the rest.
     pub(crate) candidates: Vec<Counted>,
     pub(crate) missing: Vec<Missing>,
@@ -64,7 +64,7 @@ impl FirstCause {
 
     /// The finding that the report begins with.
     pub(crate) fn head(&self) -> Option<&Finding> {
-        self.proofs.first().map(|proof| &proof.finding).or(self.paths.first())
+        self.proofs.first().or(self.paths.first()).map(|it| &it.finding)
     }
 
     /// The node that it blames, or that runs the function which the test has called.

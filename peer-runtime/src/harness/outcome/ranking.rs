@@ -54,6 +54,7 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
     }
     paths.splice(0..0, evidence.returned.clone().filter(|_| !has_crash).map(Finding::Returned));
+    let mut paths = counted(paths);
     paths.truncate(LISTED);
     let is_open = proofs.is_empty() && !symptom.is_explained;
     candidates.truncate(if is_open { LISTED } else { 0 });
@@ -165,12 +166,7 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
     // The call itself may have travelled on such a connection.
     let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
     let requests = hang.requests.iter().filter(|it| !it.chain.parties.is_empty() || !is_call(&it.node));
-    let mut all: Vec<Finding> = Vec::new();
-    for request in requests.cloned().map(Finding::Request) {
-        if !all.iter().any(|it| it.node() == request.node() && it.parties() == request.parties()) {
-            all.push(request);
-        }
-    }
+    let mut all: Vec<Finding> = requests.cloned().map(Finding::Request).collect();
     if let Some(call) = calls.first() {
         all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
     }
@@ -215,8 +211,8 @@ fn counted(findings: Vec<Finding>) -> Vec<Counted> {
             all.push(Counted { finding, others: Vec::new() });
             continue;
         };
-        let is_shown =
-            |node| first.finding.node() == Some(node) || first.finding.parties().iter().any(|it| it.node == *node);
+        let members = if let Finding::Cycle(cycle) = &first.finding { &cycle.members[..] } else { &[] };
+        let is_shown = |node| first.finding.node() == Some(node) || members.iter().any(|it| it.node == *node);
         let node = finding.node().filter(|node| !is_shown(node) && !first.others.contains(node));
         first.others.extend(node.cloned());
     }
@@ -235,6 +231,7 @@ fn is_equal(a: &Finding, b: &Finding) -> bool {
         (Finding::Cycle(_), Finding::Cycle(_)) | (Finding::Chain(_), Finding::Chain(_)) => {
             has_places_of(a, b) && has_places_of(b, a)
         }
+        (Finding::Request(_), Finding::Request(_)) => has_places_of(a, b) && has_places_of(b, a),
         _ => a == b,
     }
 }

@@ -1,5 +1,6 @@
 //! What threads and tasks have in common: where they are, what they wait for, and what they hold.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::place;
@@ -7,6 +8,9 @@ use crate::diag::node_id::NodeId;
 use crate::diag::stack_frame::StackFrame;
 pub(super) use crate::stacks::hang::WaitKind;
 use crate::stacks::hang::{Link, Party, State};
+
+/// How many threads and tasks of a node have each value of [`Actor::spawned`], including those that were running.
+pub(super) type Spawned = BTreeMap<u64, usize>;
 
 /// A thread that runs the user's code, a branch of a task, or a library's future that carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

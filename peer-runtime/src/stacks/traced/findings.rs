@@ -1,12 +1,12 @@
 //! Says what the threads, tasks and connections of all nodes show at one moment.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::actor::{Actor, Progress, Resource, WaitKind};
+use super::actor::{Actor, Progress, WaitKind};
 use super::chains::{Chains, Followed};
 use super::graph::{Graph, Id, NodeState};
 use super::requests::Clients;
-use crate::stacks::hang::{Chain, Hang, Missing, Request, State};
+use crate::stacks::hang::{Chain, Hang, Request, State};
 use crate::stacks::view::Functions;
 
 #[cfg(test)]
@@ -108,35 +108,4 @@ fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool
     // The guard of a thread may be a temporary value. Threads come first.
     let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
     actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
-}
-
-/// What one of these nodes has not spawned, although all others have. They run the same executable, and each comes with what
-/// it has spawned. Two nodes are too few to say which one is unusual.
-pub(super) fn missing(siblings: &[(NodeState<'_>, &BTreeSet<u64>)]) -> Vec<Missing> {
-    let mut all = Vec::new();
-    for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
-        let (other, _) = siblings[(at + 1) % siblings.len()];
-        let is_lacking = |spawned: u64| {
-            !own.contains(&spawned)
-                && siblings.iter().filter(|(_, all)| all.contains(&spawned)).count() == siblings.len() - 1
-        };
-        // The actors that serve clients come and go.
-        let is_accepted = |resource| match resource {
-            Resource::Socket(descriptor) => (other.sockets.open.get(&descriptor))
-                .is_some_and(|it| !it.is_listener && other.sockets.listener(it.endpoint.local).is_some()),
-            _ => false,
-        };
-        let mut seen = BTreeSet::from([0]);
-        for actor in other.actors.iter().filter(|actor| seen.insert(actor.spawned) && is_lacking(actor.spawned)) {
-            if !actor.is_handler && !actor.resources().any(is_accepted) {
-                let example = actor.party(other.id, None);
-                all.extend(example.map(|example| Missing {
-                    node: node.id.clone(),
-                    others: siblings.len() - 1,
-                    example,
-                }));
-            }
-        }
-    }
-    all
 }

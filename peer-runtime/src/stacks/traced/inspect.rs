@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::actor::Actor;
+use super::actor::{Actor, Spawned};
 use super::holders;
 use super::looks::Earlier;
 use super::memory::Memory;
@@ -24,8 +24,7 @@ pub(super) struct Inspection {
     /// The same with the tasks of its heap copies, if it has some.
     pub(super) earlier: Option<Vec<Actor>>,
     pub(super) sockets: Sockets,
-    /// What [`Actor::spawned`] is for all of its threads and tasks, also those that were running.
-    pub(super) spawned: BTreeSet<u64>,
+    pub(super) spawned: Spawned,
     /// How many threads, and how many tasks, run none of the user's code.
     pub(super) others: [usize; 2],
     /// What is missing, and why.
@@ -65,8 +64,9 @@ impl Inspection {
                 }
                 let read = tasks.as_ref().filter(|_| has_runtime).map(|tasks| node.read(tasks, &users, budget));
                 let watched = read.unwrap_or_default();
-                node.spawned =
-                    node.actors.iter().map(|it| it.spawned).chain(watched.iter().map(Watched::spawned)).collect();
+                for spawned in node.actors.iter().map(|it| it.spawned).chain(watched.iter().map(Watched::spawned)) {
+                    *node.spawned.entry(spawned).or_default() += 1;
+                }
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
                 movement::watch(&process, &mut node.actors, watched, budget / 2);
                 if let Some((tasks, earlier)) = tasks.zip(earlier) {

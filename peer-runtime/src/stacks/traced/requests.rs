@@ -12,6 +12,9 @@ use crate::stacks::hang::{Link, State};
 /// A request that is younger may simply be under way.
 const YOUNGEST: Duration = Duration::from_millis(150);
 
+/// A request that is younger counts only if its server is seen to work on it.
+const SILENT: Duration = Duration::from_millis(450);
+
 /// The most connections that are followed.
 const FOLLOWED: usize = 64;
 
@@ -78,7 +81,8 @@ impl Clients<'_> {
         seen.sort_by_key(|(.., seen)| std::cmp::Reverse(seen.request.sent_at));
         let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
             let edge = chains.graph.across(own, None);
-            let is_sure = seen.request.status == Status::Unanswered || edge.is_some_and(|edge| is_busy(chains, edge));
+            let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;
+            let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
             let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
             let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
             is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::connections::Tracked;
-use super::findings::{self, Findings};
+use super::findings::Findings;
 use super::graph::NodeState;
 use super::inspect::Inspection;
 use super::looks::Past;
@@ -15,7 +15,7 @@ use super::progress::Baseline;
 use super::requests::{self, Clients, Framing};
 use super::sample::Sample;
 use super::thread::Thread;
-use super::{listing, module, unanswered, unwind};
+use super::{listing, missing, module, unanswered, unwind};
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Hang, Missing, State};
 use crate::stacks::view::{Connection, Functions, NodeStacks};
@@ -122,7 +122,7 @@ impl Sampled {
                 executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
         }
-        executables.values().flat_map(|siblings| findings::missing(siblings)).collect()
+        executables.values().flat_map(|siblings| missing::of(siblings)).collect()
     }
 }
 

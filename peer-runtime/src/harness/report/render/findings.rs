@@ -19,10 +19,10 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     for path in &cause.paths {
         // The proof has the lines of a request that ends in it.
         let is_shown = |party| cause.proofs.iter().flat_map(|it| it.finding.parties()).any(|it| it.is_alike(party));
-        parts.push(match (path, path.parties()) {
+        parts.push(match (&path.finding, path.finding.parties()) {
             (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
             (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
-            _ => text(path, false),
+            _ => counted(path, false),
         });
     }
     let facts: Vec<String> = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).collect();
@@ -135,13 +135,17 @@ fn runs(Call { node, function, place, .. }: &Call) -> String {
     format!("{node} still runs `{function}`, {place}")
 }
 
-fn missing(Missing { node, others, example }: &Missing) -> String {
+fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
     // The function that a closure or an async block calls says more than the one that has spawned it.
     let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
     let function = frames.clone().find(|it| it.function != "main").or(frames.next());
     let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();
     let (kind, place) = (example.kind(), example.trace.place());
-    format!("{node} lacks a {kind}{function} that the {others} other nodes have; on {} it is {place}", example.node)
+    let has = match own {
+        0 => format!("lacks a {kind}{function} that all other nodes have"),
+        _ => format!("has only {own} of the {usual} {kind}s{function} that each other node has"),
+    };
+    format!("{node} {has}: it has ended, or the node has another role; on {} it is {place}", example.node)
 }
 
 fn indent(text: &str) -> String {

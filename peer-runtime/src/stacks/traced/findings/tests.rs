@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use super::super::actor::{Holding, Wait};
+use super::super::actor::{Holding, Resource, Wait};
 use super::super::connections::{Seen, Tracked};
 use super::super::exchange::{self, Status};
 use super::super::requests::Framing;
@@ -134,14 +134,4 @@ fn a_lock_that_changes_hands_is_no_suspect() {
         found(&[&[actor(1, &[lock(1)], &[]), holder]], &[]).suspects.len()
     };
     assert_eq!([suspects(Progress::Moves), suspects(Progress::None)], [0, 1]);
-}
-
-#[test]
-fn a_task_is_missing_only_if_all_other_nodes_have_it() {
-    let (id, sockets, actors) = (NodeId::named("a"), Sockets::default(), [Actor { spawned: 7, ..actor(1, &[], &[]) }]);
-    let (all, none) = (BTreeSet::from([7]), BTreeSet::new());
-    let has = (NodeState { id: &id, actors: &actors, sockets: &sockets }, &all);
-    let lacks = (NodeState { actors: &[], ..has.0 }, &none);
-    let counts = [&[has, lacks, has][..], &[has, lacks, lacks], &[has, lacks], &[has; 3]].map(|it| missing(it).len());
-    assert_eq!(counts, [1, 0, 0, 0]);
 }

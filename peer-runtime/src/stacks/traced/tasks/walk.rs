@@ -200,9 +200,7 @@ impl<'a> Walk<'a> {
     fn add_branch(&mut self, callee: &'static str, waits: &[(Wait, &'static str)], is_handler: bool) {
         // The lock says more than a `Timeout` around it.
         let callee = match waits {
-            [(wait, name)] if wait.kind.is_contention() || !wait.kind.is_idle() && callee.ends_with("::Timeout") => {
-                name
-            }
+            [(wait, name)] if wait.kind.is_contention() || callee.ends_with("::Timeout") => name,
             _ => callee,
         };
         let mut key = vec![callee.as_ptr().addr()];
