@@ -2,7 +2,7 @@
 //!
 //! Only the arguments change. The user's macro still prints, so libtest captures the same text, and lints see the same call.
 
-use proc_macro2::{Group, TokenStream, TokenTree};
+use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use quote::quote;
 
 use crate::path;
@@ -22,6 +22,10 @@ pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
 /// `None` if nothing changes, so that groups keep their exact spans.
 fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
     let mut tokens: Vec<TokenTree> = tokens.into_iter().collect();
+    // The compiler forgets the invisible parentheses around a fragment of `macro_rules!` in a stream that was rebuilt.
+    if tokens.iter().any(|token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::None)) {
+        return None;
+    }
     let mut has_changed = false;
     for at in 0..tokens.len() {
         let TokenTree::Group(group) = &tokens[at] else { continue };
@@ -83,6 +87,13 @@ mod tests {
             }) {}
         });
         assert_eq!(calls(&body), 3);
+    }
+
+    #[test]
+    fn code_beside_a_fragment_of_a_macro_stays_as_it_is() {
+        let sum = Group::new(Delimiter::None, quote!(1 + 1));
+        assert_eq!(calls(&quote!({ println!("a"); #sum * 2 })), 0);
+        assert_eq!(calls(&quote!({ println!("a"); f(#sum * 2) })), 1);
     }
 
     #[test]

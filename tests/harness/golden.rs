@@ -39,6 +39,7 @@ pub(crate) fn plain(text: &str) -> String {
             ("`, for ", "s"),
             ("`, ", "s ago"),
             ("time=\"", "\""),
+            ("` logged at ", "s"),
         ] {
             line = without_number(&line, before, after);
         }

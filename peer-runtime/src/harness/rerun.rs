@@ -50,11 +50,8 @@ pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
             Some(by_nextest(&build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
         }
         Some(build) => Some(by_cargo(&build, test, ignored)),
-        // `cargo run` starts a program without a hash in its name. The executable of a doctest is in no profile.
-        None => {
-            let is_program = own.file_name().is_some_and(|file| file == &*name::of_program(&own));
-            (is_program && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored))
-        }
+        // It is a program of `cargo run`, or this process has no descriptor left. The executable of a doctest is in no profile.
+        None => (!runner::is_nextest() && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored)),
     }
 }
 

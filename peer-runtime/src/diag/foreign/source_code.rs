@@ -2,21 +2,38 @@
 
 use std::ops::RangeInclusive;
 
-/// Whether these lines may drop the variable `name`, or hand it to other code. They count from 1.
-pub(crate) fn may_move(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
+/// What code does with a variable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Use {
+    Kept,
+    /// A method of it is called, which may take `self`.
+    Called,
+    /// It may be dropped, or handed to other code.
+    Moved,
+}
+
+/// What these lines do with the variable `name`. They count from 1.
+pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Use {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
     let code = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
     let code = code.filter_map(|(_, line)| line.split("//").next()).collect::<Vec<_>>().join("\n");
     let closure = ["move |", "move {"].iter().filter_map(|start| code.find(start)).min();
-    code.match_indices(name).any(|(at, _)| {
+    let uses = code.match_indices(name).map(|(at, _)| {
         let (before, after) = (&code[..at], &code[at + name.len()..]);
         let is_other = before.ends_with(is_word) || after.starts_with(is_word) || before.ends_with('.');
         let is_formatted = before.ends_with('{') && after.starts_with(['}', ':']);
         let is_borrowed = is_formatted
             || before.trim_end_matches("mut ").ends_with(['&', '*'])
             || after.trim_start().starts_with(['.', '[']);
-        !is_other && (!is_borrowed || closure.is_some_and(|start| start < at))
-    })
+        let member = after.trim_start().strip_prefix('.').map(|rest| rest.trim_start_matches(is_word));
+        match () {
+            () if is_other => Use::Kept,
+            () if !is_borrowed || closure.is_some_and(|start| start < at) => Use::Moved,
+            () if member.is_some_and(|rest| rest.starts_with(['(', ':'])) => Use::Called,
+            () => Use::Kept,
+        }
+    });
+    uses.max().unwrap_or(Use::Kept)
 }
 
 #[cfg(test)]
@@ -25,7 +42,9 @@ mod tests {
 
     #[test]
     fn a_variable_is_kept_unless_it_is_passed_on() {
-        let moves = |line: &str| may_move(&format!("let rows = take();\n{line}\ndrop(rows);"), "rows", 2..=2);
+        let of = |line: &str| use_of(&format!("let rows = take();\n{line}\ndrop(rows);"), "rows", 2..=2);
+        assert_eq!([of("rows.commit();"), of("rows.size += 1;")], [Use::Called, Use::Kept]);
+        let moves = |line: &str| of(line) == Use::Moved;
         for line in ["drop(rows);", "rows = changed.wait(rows);", "Log { rows, size }", "spawn(move || rows.len());"] {
             assert!(moves(line), "{line}");
         }

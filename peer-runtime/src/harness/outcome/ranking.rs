@@ -30,7 +30,8 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let Evidence { symptom, hang, .. } = evidence;
     let (mut proofs, mut paths) = (proofs(evidence), paths(evidence));
     let finished = evidence.exits.iter().find(|exit| exit.relation == Relation::Linked && !exit.is_crash);
-    if proofs.is_empty() && !(symptom.has_waited && paths.iter().any(|path| !matches!(path, Finding::Test(_)))) {
+    let has_request = symptom.has_waited && paths.iter().any(|path| !matches!(path, Finding::Test(_)));
+    if proofs.is_empty() && !has_request && evidence.returned.is_none() {
         // A tool may just have finished its work, so it comes last.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }

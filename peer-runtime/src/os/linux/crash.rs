@@ -81,14 +81,19 @@ pub(crate) fn catch_crashes() {
 }
 
 /// The stack of the handler on one thread, disabled when the thread ends.
-struct HandlerStack(Box<[u8]>);
+///
+/// It comes from the C library: the program's allocator may use a thread that the standard library has not yet set up.
+struct HandlerStack(*mut c_void, usize);
 
 impl Drop for HandlerStack {
     fn drop(&mut self) {
         STACK_LOW.set(0);
-        let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.0.len() };
-        // SAFETY: this disables the stack that the box holds, before the box is freed.
-        unsafe { libc::sigaltstack(&raw const none, std::ptr::null_mut()) };
+        let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.1 };
+        // SAFETY: this disables the stack before it is freed, and `malloc` has returned it.
+        unsafe {
+            libc::sigaltstack(&raw const none, std::ptr::null_mut());
+            libc::free(self.0);
+        }
     }
 }
 
@@ -100,7 +105,11 @@ pub(crate) fn watch_this_thread() {
     // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not provide.
     let frame = unsafe { libc::getauxval(libc::AT_MINSIGSTKSZ) };
     let size = HANDLER_STACK + usize::try_from(frame).unwrap_or_default();
-    let mut stack = HandlerStack(vec![0_u8; size].into_boxed_slice());
+    // SAFETY: `malloc` takes any size.
+    let stack = HandlerStack(unsafe { libc::malloc(size) }, size);
+    if stack.0.is_null() {
+        return;
+    }
     // SAFETY: the attributes are initialised by the first call, read, and destroyed; the handler's stack is stored in a
     // thread local, which disables it before it is freed.
     unsafe {
@@ -110,7 +119,7 @@ pub(crate) fn watch_this_thread() {
         }
         let (mut low, mut size) = (std::ptr::null_mut::<c_void>(), 0);
         if libc::pthread_attr_getstack(&raw const attributes, &raw mut low, &raw mut size) == 0 {
-            let alternative = libc::stack_t { ss_sp: stack.0.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.0.len() };
+            let alternative = libc::stack_t { ss_sp: stack.0, ss_flags: 0, ss_size: stack.1 };
             libc::sigaltstack(&raw const alternative, std::ptr::null_mut());
             STACK_LOW.set(low as usize);
         }

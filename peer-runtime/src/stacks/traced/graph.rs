@@ -198,11 +198,19 @@ impl<'a> Graph<'a> {
                 let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
                 let repeated = path.last().and_then(next);
                 if let Some(at) = path.iter().position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id)) {
-                    cycles.push((path[at..].to_vec(), tolerated));
+                    let cycle = path[at..].to_vec();
+                    cycles.extend((!self.has_idle_connection(&cycle)).then_some((cycle, tolerated)));
                 }
             }
         }
         cycles
+    }
+
+    /// Whether both ends of one connection wait for data, as those of a proxy or of a duplex link do. A request would be unread.
+    fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
+        let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
+        let readers: BTreeSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
+        readers.iter().any(|end| readers.contains(&end.other()))
     }
 
     /// The actors whose wait nothing can end, if these ways out do not count.

@@ -48,8 +48,7 @@ pub(super) fn complete(
 /// Finds the threads that may hold what no variable holds: a guard may be a temporary value, and optimized code hides its
 /// variables. A guard refers to its lock, so that address is on the stack of the holder. `actors` begins with `threads`.
 pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
-    let is_guessed =
-        |it: &&Actor| [WaitKind::Lock, WaitKind::Reply, WaitKind::Join].iter().any(|kind| it.waits_for(*kind));
+    let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
     let mut awaited: BTreeSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();
     for actor in &*actors {
         // A task may still have the bytes of a guard that it has dropped before it waits for the same lock.

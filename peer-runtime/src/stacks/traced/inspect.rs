@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::actor::{Actor, Spawned};
+use super::actor::{Actor, Progress, Spawned};
 use super::holders;
 use super::looks::Earlier;
 use super::memory::Memory;
@@ -69,6 +69,10 @@ impl Inspection {
                 }
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
                 movement::watch(&process, &mut node.actors, watched, budget / 2);
+                if sample.is_stopped() {
+                    // A task that the signal has caught on its thread stays there, through no fault of its own.
+                    node.actors.iter_mut().for_each(|actor| actor.progress = Progress::None);
+                }
                 if let Some((tasks, earlier)) = tasks.zip(earlier) {
                     node.read_copies(&tasks, earlier, &users, budget / 4);
                 }

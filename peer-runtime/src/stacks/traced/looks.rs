@@ -23,7 +23,7 @@ const KEPT: Duration = Duration::from_secs(5);
 
 /// The time until the next look is at least this part of the age of the request, and this multiple of the time of a look.
 const PART_OF_AGE: u32 = 4;
-const TIMES_COST: u32 = 10;
+const TIMES_COST: u32 = 4;
 
 /// The most memory that is copied of one node, in bytes.
 const LIMIT: u64 = 64 << 20;
@@ -62,7 +62,9 @@ struct Look {
 pub(super) struct Looks {
     /// The last two for one request, and perhaps the first one for the next.
     looks: Vec<Look>,
+    /// When the next look for the same request is due, and the next one for any request.
     next: Option<Instant>,
+    rested: Option<Instant>,
     /// The requests that need no look: they lead to no node, or are answered.
     ignored: BTreeSet<RequestId>,
     pub(super) unchanged: Unchanged,
@@ -89,11 +91,16 @@ impl Looks {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
         });
-        requests.sort_by_key(|(_, seen)| std::cmp::Reverse((seen.request.status, seen.request.sent_at)));
+        // One look alone says nothing, so the second one for a request comes first, and at once.
+        let is_single = self.looks.len() % 2 == 1;
+        let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
+        requests
+            .sort_by_key(|(id, seen)| std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at)));
         let mut sockets = None;
         for (reason, seen) in requests {
             let is_repeated = last.is_some_and(|(id, _)| id == reason);
-            if is_repeated && self.next.is_some_and(|next| now < next) {
+            let due = self.rested.max(self.next.filter(|_| is_repeated));
+            if !completes(reason) && due.is_some_and(|due| now < due) {
                 return;
             }
             let status = seen.request.status;
@@ -111,12 +118,12 @@ impl Looks {
                 look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
+            self.rested = Some(after + (after - now) * TIMES_COST);
             // Otherwise the server may have cancelled the request during the copy.
             if self::requests(&connections)
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
             {
-                let pause = (seen.age() / PART_OF_AGE).max((after - now) * TIMES_COST);
-                self.next = is_repeated.then_some(after + pause);
+                self.next = Some(after + seen.age() / PART_OF_AGE);
                 self.add(look);
             }
             return;

@@ -69,7 +69,7 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
         let mut has_lasted = true;
         for (thread, actor) in process.users.iter().zip(actors.iter_mut()) {
             let is_lasting;
-            (actor.progress, is_lasting) = of_thread(process, thread, actor, &polled);
+            (actor.progress, is_lasting) = of_thread(process, thread, actor, (&polled, began));
             has_lasted &= is_lasting;
         }
         let spinning = spinning_tasks(process, actors, &watched, &pace);
@@ -92,11 +92,18 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
 }
 
 /// What a thread has done since its sample, and whether a longer watch is needless. `polled` has the tasks that were running
-/// in all rounds.
-fn of_thread(process: &Process<'_>, thread: &Thread, actor: &Actor, polled: &[u64]) -> (Progress, bool) {
+/// in all rounds since the watch `began`.
+fn of_thread(
+    process: &Process<'_>,
+    thread: &Thread,
+    actor: &Actor,
+    (polled, began): (&[u64], Instant),
+) -> (Progress, bool) {
     let Some(tid) = thread.tid else { return (Progress::None, true) };
     let history = process.baseline.of(tid);
-    if actor.is_in_runtime && history.is_some_and(|it| it.was_asleep && it.unchanged_for >= LASTING) {
+    if actor.is_in_runtime
+        && history.is_some_and(|it| it.asleep_at == Some(thread.stack_pointer) && it.unchanged_for >= LASTING)
+    {
         return (Progress::BlocksRuntime, true);
     }
     let Some((history, now)) = history.zip(Counters::of(process.pid, tid)) else { return (Progress::Moves, true) };
@@ -111,7 +118,12 @@ fn of_thread(process: &Process<'_>, thread: &Thread, actor: &Actor, polled: &[u6
         Progress::Spins if actor.is_in_block_on() => Progress::Moves,
         progress => progress,
     };
-    let has_lasted = history.unchanged_for + history.counters.time_until(now) >= LASTING;
+    let earlier = if history.asleep_at.is_none() { history.unchanged_for } else { Duration::ZERO };
+    let has_lasted = match history.counters.until(now) {
+        Progress::None if is_there == Some(true) => history.counters.time_until(now) >= LASTING,
+        Progress::Spins => earlier + history.counters.time_until(now) >= LASTING,
+        _ => began.elapsed() >= LASTING,
+    };
     let is_settled = match progress {
         Progress::None | Progress::Moves => true,
         // On a loaded machine, a short computation takes long.

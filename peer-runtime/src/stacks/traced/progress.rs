@@ -28,6 +28,8 @@ pub(super) struct Pace {
     was_busy: bool,
     /// How many rounds have passed.
     taken: u32,
+    /// In how many of them no thread was runnable.
+    idle: u32,
 }
 
 impl Pace {
@@ -37,7 +39,7 @@ impl Pace {
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
         all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.active)));
         let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
-        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0 }
+        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
     }
 
     /// How many rounds one watch has.
@@ -55,7 +57,8 @@ impl Pace {
         // On a loaded machine, a worker loses its processor just when it has scheduled the task and wakes another worker.
         // Then no sample may find the task running.
         let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
-        self.was_busy && is_polled && runnable > self.taken / 2
+        // A task that pauses between pieces of work lets all threads sleep.
+        self.was_busy && self.idle <= self.taken / 10 && is_polled && runnable > self.taken / 2
     }
 
     /// Waits until the next sample can differ from the last one.
@@ -70,16 +73,16 @@ impl Pace {
             let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
             if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
                 self.was_busy |= has_run;
-                self.taken += 1;
+                (self.taken, self.idle) = (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
                 return;
             }
         }
     }
 }
 
-/// Since when each thread has not begun a wait, by the ids of the threads.
+/// Since when each thread has not begun a wait, and its stack pointer if it is in one. The keys are the ids of the threads.
 #[derive(Clone, Default)]
-pub(super) struct Unchanged(BTreeMap<u32, Counters>);
+pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
 
 impl Unchanged {
     pub(super) fn is_empty(&self) -> bool {
@@ -88,13 +91,13 @@ impl Unchanged {
 
     /// Reads the threads of these processes again.
     pub(super) fn update(&mut self, pids: impl Iterator<Item = u32>) {
-        let now =
-            pids.flat_map(|pid| Inspected(pid).threads().filter_map(move |tid| Some((tid, Counters::of(pid, tid)?))));
-        let oldest = |(tid, now): (u32, Counters)| {
-            let before = self.0.get(&tid).filter(|it| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
-            (tid, before.copied().unwrap_or(now))
+        let oldest = |(pid, tid): (u32, u32)| {
+            let now = Counters::of(pid, tid)?;
+            let before = self.0.get(&tid).filter(|(it, _)| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
+            let new = || (now, Inspected(pid).blocked_call(tid).map(|call| call.stack_pointer));
+            Some((tid, before.copied().unwrap_or_else(new)))
         };
-        self.0 = now.map(oldest).collect();
+        self.0 = pids.flat_map(|pid| Inspected(pid).threads().map(move |tid| (pid, tid))).filter_map(oldest).collect();
     }
 }
 
@@ -107,8 +110,8 @@ pub(super) struct History {
     pub(super) counters: Counters,
     /// How long before the sample it has not begun a wait, as far as that is known.
     pub(super) unchanged_for: Duration,
-    /// Whether it spent that time in one wait.
-    pub(super) was_asleep: bool,
+    /// Its stack pointer, if it spent that time in one wait.
+    pub(super) asleep_at: Option<u64>,
 }
 
 impl Baseline {
@@ -116,8 +119,8 @@ impl Baseline {
     pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
         let history = |tid| {
             let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
-            let unchanged_for = before.map(|before| before.time_until(counters)).unwrap_or_default();
-            Some((tid, History { counters, unchanged_for, was_asleep: before.is_some_and(|it| !it.is_runnable) }))
+            let unchanged_for = before.map(|(before, _)| before.time_until(counters)).unwrap_or_default();
+            Some((tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) }))
         };
         Self(Inspected(pid).threads().filter_map(history).collect())
     }
@@ -192,11 +195,18 @@ mod tests {
 
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
-        let pace =
-            |was_busy| Pace { pid: 0, threads: vec![0], deadline: Deadline::at(None), was_busy, taken: BUSY_ROUNDS };
+        let pace = |was_busy| Pace {
+            pid: 0,
+            threads: vec![0],
+            deadline: Deadline::at(None),
+            was_busy,
+            taken: BUSY_ROUNDS,
+            idle: 0,
+        };
         assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
         assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
         assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));
         assert!(!pace(true).shows_spin(3, 5, true));
+        assert!(!Pace { idle: 10, ..pace(true) }.shows_spin(30, 30, true));
     }
 }

@@ -156,7 +156,11 @@ impl Tasks<'_> {
                 let mut memory = self.memory.reader();
                 if let Some(address) = variable.address(call, |at| memory.word(at)) {
                     let plan = plans.of(variable.of, Role::Owned);
-                    all.extend(Walk::new(plans, interned, memory, base).holdings(plan, address));
+                    let may_be_gone = variable.was_called && !library::survives_calls(plans.types.get(variable.of));
+                    let held = Walk::new(plans, interned, memory, base).holdings(plan, address);
+                    // A descriptor that was closed leads nowhere.
+                    let is_socket = |held: &Holding| matches!(held, Holding::Sure(Resource::Socket(_)));
+                    all.extend(held.into_iter().filter(|held| !may_be_gone || is_socket(held)));
                 }
             }
         }

@@ -84,6 +84,7 @@ mod tests {
             node: node.to_owned(),
             text: text.to_owned(),
             is_shown: false,
+            kind: crate::scope::LineKind::Output,
         };
         NodeFacts::of(&Readings::default(), &nodes(), &output.iter().map(line).collect::<Vec<_>>(), UNTIL)
     }

@@ -135,3 +135,15 @@ fn a_lock_that_changes_hands_is_no_suspect() {
     };
     assert_eq!([suspects(Progress::Moves), suspects(Progress::None)], [0, 1]);
 }
+
+#[test]
+fn proxies_and_duplex_links_are_no_cycles() {
+    let first = [actor(1, &[io(101), io(TEST)], &[socket(101), socket(TEST)])];
+    let second = [actor(2, &[io(101), io(102)], &[socket(101), socket(102)])];
+    let hang = found(&[&first, &second, &[actor(3, &[], &[socket(102)])]], &[(101, 0, 1), (102, 1, 2)]);
+    assert_eq!((hang.cycles.len(), lines(&hang.requests[0].chain.parties)), (0, vec![1, 2, 3]));
+
+    let join = Wait { kind: WaitKind::Join, resource: Some(Resource::Thread(7)) };
+    let link = [actor(1, &[join], &[socket(101)]), actor(2, &[io(101)], &[socket(101), Resource::Thread(7)])];
+    assert_eq!(found(&[&link, &link], &[(101, 0, 1)]).cycles, []);
+}

@@ -190,6 +190,12 @@ fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
     types.find((0, socket), &|it| it.name == "OwnedFd").map(|(offset, _)| offset)
 }
 
+/// Whether the usual methods of a type leave its value in place. Those of any other type may end what it holds.
+pub(super) fn survives_calls(of: &Type) -> bool {
+    let libraries = ["std::sync::", "tokio::sync::", "lock_api::", "crossbeam_channel::", "dashmap::"];
+    of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
+}
+
 /// Whether a value carries requests over a connection: it has a socket or a stream, and a handler or the sender of a reply.
 pub(super) fn is_carrier(of: &Type) -> bool {
     [

@@ -5,7 +5,7 @@ use std::fs;
 use addr2line::gimli::{self, Operation};
 
 use super::entries::{Entries, Entry, Id};
-use crate::diag::foreign::source_code;
+use crate::diag::foreign::source_code::{self, Use};
 use crate::stacks::traced::thread::Call;
 
 /// The numbers that DWARF has for the stack pointer and the frame pointer.
@@ -14,6 +14,8 @@ const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else {
 /// A variable that is in scope where a function waits, and that the function has not dropped or moved.
 pub(super) struct Variable {
     pub(super) of: Id,
+    /// Whether a method of it was called, such as a `commit` that takes `self`.
+    pub(super) was_called: bool,
     /// The register that its address is based on, as a position in [`Call::registers`].
     register: usize,
     /// The offset from that register. Each further offset applies to the pointer that the ones before lead to.
@@ -31,8 +33,10 @@ impl Variable {
         let source = fs::read_to_string(file).ok()?;
         let variable = |entry: &Entry| {
             let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
-            let is_kept = !source_code::may_move(&source, entry.name(), declared + 1..=line.into());
-            Self::of(entry, frame).filter(|_| is_kept)
+            let used = source_code::use_of(&source, entry.name(), declared + 1..=line.into());
+            Self::of(entry, frame)
+                .filter(|_| used != Use::Moved)
+                .map(|it| Self { was_called: used == Use::Called, ..it })
         };
         Some(in_scope.iter().filter_map(variable).collect())
     }
@@ -53,7 +57,7 @@ impl Variable {
                 _ => return None,
             }
         }
-        Some(Self { of: entry.reference(gimli::DW_AT_type)?, register, offsets })
+        Some(Self { of: entry.reference(gimli::DW_AT_type)?, was_called: false, register, offsets })
     }
 
     /// `word` reads a pointer.
