@@ -114,7 +114,12 @@ impl<'a> Chains<'a> {
         };
         let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
         let first = holders.first().filter(|holder| !holder.is_guess || is_only);
-        holders.iter().find(|holder| is_wrong(holder)).or(first).copied()
+        // In `select!`, one branch reads the connection, and another waits for the signal to shut down.
+        let task = |holder: &Holder| self.graph.actor(holder.id).resources().last();
+        let is_idle = |holder: &&Holder| self.graph.actor(holder.id).waits_for(WaitKind::Message);
+        let reader =
+            first.filter(is_idle).and_then(|idle| holders.iter().find(|it| it.is_reader && task(it) == task(idle)));
+        holders.iter().find(|holder| is_wrong(holder)).or(reader).or(first).copied()
     }
 
     /// What is known about a wait that has no holder to follow.

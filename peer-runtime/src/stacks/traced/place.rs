@@ -25,8 +25,11 @@ pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
         None => UserFrame { function: frame.function.clone(), location: None },
         location => UserFrame { function: name(frame).unwrap_or_default(), location },
     };
-    let users = frames[at..].iter().filter(|frame| frame.is_of_user()).take(1 + CALLERS);
-    Some(Trace { callee: frames[..at].last().and_then(name), frames: users.map(of_user).collect() })
+    let mut users: Vec<_> = frames[at..].iter().filter(|frame| frame.is_of_user()).map(of_user).collect();
+    // An attribute such as `#[instrument]` wraps a function in another one at the same line.
+    users.dedup();
+    users.truncate(1 + CALLERS);
+    Some(Trace { callee: frames[..at].last().and_then(name), frames: users })
 }
 
 /// Says where the user's code is, and what it has called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.

@@ -191,7 +191,11 @@ impl Tasks<'_> {
             branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
             branch.spawned = task.spawned();
         }
-        TaskSample { is_running: state & library::RUNNING != 0, is_scheduled: state & library::NOTIFIED != 0, branches }
+        // A task that yields is in a list of its worker, and its state does not say so.
+        let yields =
+            |branch: &Actor| branch.frames.first().is_some_and(|callee| callee.function.starts_with(library::YIELD));
+        let is_scheduled = state & library::NOTIFIED != 0 || branches.iter().any(yields);
+        TaskSample { is_running: state & library::RUNNING != 0, is_scheduled, branches }
     }
 }
 

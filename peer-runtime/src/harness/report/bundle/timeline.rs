@@ -160,7 +160,7 @@ fn of_test<'a>(entry: &'a Entry, since: Instant, labels: &Labels) -> Event<'a> {
 fn connection<'a>(Connection { node, port, seen, unanswered_since }: &Connection, since: Instant) -> Event<'a> {
     let time = |at: Instant| at.saturating_duration_since(since);
     let first = time(unanswered_since.map_or(seen[0], |sent| sent.min(seen[0])));
-    let request = unanswered_since.map(|sent| format!(", whose request of {} had no answer", seconds(time(sent))));
+    let request = unanswered_since.map(|sent| format!(", with no answer to a request sent at {}", seconds(time(sent))));
     let text = format!("a connection to {node} (port {port}){}", request.unwrap_or_default());
     Event { took: Some(time(seen[1]).saturating_sub(first)), ..Event::new(first, "connection", text) }
 }

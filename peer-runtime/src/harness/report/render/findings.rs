@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::{facts, waits};
 use crate::diag::node_id::NodeId;
 use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic, Returned};
-use crate::stacks::hang::{Missing, Request};
+use crate::stacks::hang::{Chain, End, Missing, Request};
 use crate::util::timeouts::tenths;
 
 const UNKNOWN: &str = "the cause is unknown";
@@ -35,7 +35,6 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     if matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
-            None if cause.head().is_some_and(|head| head.parties().is_empty()) => UNKNOWN.to_owned(),
             None => format!("{UNKNOWN}: a healthy server can wait like this, too"),
         });
     }
@@ -54,6 +53,11 @@ pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
         return facts::lines(&cause.facts).into_iter().next();
     }
     let line = match cause.head()? {
+        Finding::Request(Request { node, chain: Chain { parties, end: End::Unaccepted(_) }, .. })
+            if parties.is_empty() =>
+        {
+            format!("{node} did not accept the connection of a request")
+        }
         Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
         Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
             Some(last) if last.node == *node => format!("a request to {node} waited {}", last.trace.place()),

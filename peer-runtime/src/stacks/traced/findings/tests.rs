@@ -147,3 +147,11 @@ fn proxies_and_duplex_links_are_no_cycles() {
     let link = [actor(1, &[join], &[socket(101)]), actor(2, &[io(101)], &[socket(101), Resource::Thread(7)])];
     assert_eq!(found(&[&link, &link], &[(101, 0, 1)]).cycles, []);
 }
+
+#[test]
+fn a_task_that_reads_its_connection_does_not_wait_for_its_shutdown() {
+    let (signal, task) = (Wait { kind: WaitKind::Message, resource: None }, [socket(TEST), Resource::Memory(7)]);
+    let shown = |actors: &[Actor]| lines(&found(&[actors], &[]).requests[0].chain.parties);
+    assert_eq!(shown(&[actor(1, &[signal], &task), actor(2, &[io(TEST)], &task)]), [2]);
+    assert_eq!(shown(&[actor(1, &[signal], &[socket(TEST), Resource::Memory(8)]), actor(2, &[io(TEST)], &task)]), [1]);
+}

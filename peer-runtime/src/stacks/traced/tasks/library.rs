@@ -10,6 +10,8 @@ use crate::stacks::traced::actor::WaitKind;
 /// The mangled path of the function in the vtable of each task.
 pub(super) const POLL: &str = "7runtime4task3raw4poll";
 
+pub(super) const YIELD: &str = "tokio::task::yield_now";
+
 /// Bits of a task's state. Debug information has no constants.
 pub(super) const RUNNING: u64 = 1;
 pub(super) const COMPLETE: u64 = 2;
