@@ -40,7 +40,7 @@ pub(crate) struct Functions {
 }
 
 /// A TCP connection from this process to a node, as far as it was watched.
-#[cfg_attr(not(all(stacks, feature = "harness")), expect(dead_code, reason = "only bundles show them"))]
+#[cfg_attr(not(feature = "harness"), expect(dead_code, reason = "only bundles show them"))]
 #[derive(Clone, Debug)]
 pub(crate) struct Connection {
     pub(crate) node: NodeId,

@@ -18,6 +18,9 @@ pub(super) struct NodeState<'a> {
 /// The position of a node, and that of one of its actors.
 pub(super) type Id = (usize, usize);
 
+/// Actors that each wait for the next one, with the edge of each.
+type Ring = Vec<(Id, Edge)>;
+
 /// What an actor can wait for, with the position of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
@@ -184,8 +187,8 @@ impl<'a> Graph<'a> {
         self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
     }
 
-    /// The cycles of actors that each wait for the next one, with the edge of each. The certain ones come first.
-    pub(super) fn cycles(&self) -> Vec<(Vec<(Id, Edge)>, Option<WayOut>)> {
+    /// All cycles, with what could end them. The certain ones come first.
+    pub(super) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
         let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
             let stuck = self.stuck(tolerated);

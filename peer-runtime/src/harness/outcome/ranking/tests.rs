@@ -68,7 +68,8 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
     evidence.hang.stalls = vec![chain("e", 60, State::Spins), chain("a", 40, State::BlocksRuntime)];
     evidence.panics = vec![panic("f", 50, 60, Role::Original)];
     evidence.hang.suspects = vec![chain("g", 90, State::Waits(Some(WaitKind::FullChannel)))];
-    let rows: [((Class, u32), fn(&mut Evidence)); 9] = [
+    type Remove = fn(&mut Evidence);
+    let rows: [((Class, u32), Remove); 9] = [
         ((Class::Proof, 10), |it| _ = it.exits.remove(0)),
         ((Class::Proof, 0), |it| it.hang.stopped.clear()),
         ((Class::Proof, 30), |it| it.hang.cycles.clear()),
