@@ -187,8 +187,9 @@ async fn own_handlers_hide_no_crash() {
 async fn programs_and_boots_have_a_line() {
     check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv")], false, &[SEGV, &line("segv")]);
     check("driven_unnoticed", &[("AS", "program"), ("STEPS", "overflow")], false, &["overflow", &line("overflow")]);
-    check("driven_call", &[("PEER_TRACE", "on"), ("STEPS", "overflow")], false, &["stack overflow", &line("overflow")]);
-    check("driven_call", &[("STEPS", "overflow")], false, &["stack overflow", "PEER_TRACE=1"]);
+    let overflow = ["overflowed its stack", &line("overflow")];
+    check("driven_call", &[("PEER_TRACE", "on"), ("STEPS", "overflow")], false, &overflow);
+    check("driven_call", &[("STEPS", "overflow")], false, &overflow);
     for kind in ["program", "exec"] {
         check(
             "driven_unnoticed",
