@@ -13,6 +13,9 @@ const CLOSED: usize = 256;
 /// How long after the end of a request a failure may be its consequence.
 pub(super) const RELATED: Duration = Duration::from_millis(600);
 
+/// After a longer time without a reading, no test was being watched.
+const LONGEST_GAP: Duration = Duration::from_secs(5);
+
 /// A connection, as far as it was seen.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tracked {
@@ -29,6 +32,8 @@ pub(super) struct Tracked {
 pub(super) struct Seen {
     pub(super) request: Request,
     pub(super) at: Instant,
+    /// When its connection was found closed, or else `at`. On a busy machine, readings are far apart.
+    pub(super) until: Instant,
 }
 
 impl Seen {
@@ -42,7 +47,7 @@ impl Seen {
 
     /// Whether it may have lacked an answer until a moment before `failed_at`.
     pub(super) fn may_explain(self, failed_at: Instant) -> bool {
-        self.request.status != Status::Answered && self.request.sent_at <= failed_at && failed_at < self.at + RELATED
+        self.request.status != Status::Answered && self.request.sent_at <= failed_at && failed_at < self.until + RELATED
     }
 }
 
@@ -70,12 +75,16 @@ impl Connections {
             };
             let Some((mut exchange, mut tracked)) = before.remove(&inode).or_else(new) else { continue };
             // A request that the client has cancelled keeps the time at which it was last seen.
-            let seen = |request| Seen { request, at: now };
+            let seen = |request| Seen { request, at: now, until: now };
             tracked.framed = exchange.update(counters, now).map(seen).or(tracked.framed);
             (tracked.plain, tracked.seen[1]) = (exchange::plain_request(&counters, now).map(seen), now);
             self.open.insert(inode, (exchange, tracked));
         }
-        self.closed.extend(before.into_values().map(|(_, tracked)| tracked));
+        for (_, mut tracked) in before.into_values() {
+            let requests = tracked.framed.iter_mut().chain(&mut tracked.plain).filter(|it| it.at == tracked.seen[1]);
+            requests.for_each(|seen| seen.until = now.min(seen.at + LONGEST_GAP));
+            self.closed.push_back(tracked);
+        }
         self.closed.drain(..self.closed.len().saturating_sub(CLOSED));
         now
     }

@@ -24,6 +24,8 @@ const KEPT: Duration = Duration::from_secs(5);
 /// The time until the next look is at least this part of the age of the request, and this multiple of the time of a look.
 const PART_OF_AGE: u32 = 4;
 const TIMES_COST: u32 = 4;
+/// On a busy machine, a look takes long without costing more.
+const LONGEST_REST: Duration = Duration::from_millis(600);
 
 /// The most memory that is copied of one node, in bytes.
 const LIMIT: u64 = 64 << 20;
@@ -105,7 +107,7 @@ impl Looks {
             }
             let status = seen.request.status;
             let may_copy = status != Status::Answered || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
-            let read = || pids.iter().map(|pid| (*pid, Sockets::of(*pid))).collect::<BTreeMap<_, _>>();
+            let read = || Sockets::of_all(pids);
             let server = may_copy.then(|| sockets.get_or_insert_with(read)).and_then(|all| server(all, reason.0));
             let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?))) else {
                 self.ignored.insert(reason);
@@ -118,7 +120,7 @@ impl Looks {
                 look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
-            self.rested = Some(after + (after - now) * TIMES_COST);
+            self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
             // Otherwise the server may have cancelled the request during the copy.
             if self::requests(&connections)
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
@@ -163,7 +165,7 @@ impl Looks {
     /// The nodes while a request was unanswered, if that lasted until a moment before `failed_at`.
     pub(super) fn past(&self, connections: &[Tracked], failed_at: Instant) -> Option<Past> {
         let [older, newer] = self.looks.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
-        requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.at + RELATED)?;
+        requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.until + RELATED)?;
         let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
             let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());
             (*pid, both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())))

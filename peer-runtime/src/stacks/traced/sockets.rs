@@ -55,6 +55,17 @@ impl Sockets {
         Self::read(&descriptors, &Inspected(pid).tcp_tables().concat())
     }
 
+    /// The sockets of several processes. Their table is slow to read, and those of one network namespace share it.
+    pub(super) fn of_all(pids: &[u32]) -> BTreeMap<u32, Self> {
+        let mut tables = BTreeMap::new();
+        let of = |&pid: &u32| {
+            let namespace = Inspected(pid).network_namespace().map_err(|_| pid);
+            let table = tables.entry(namespace).or_insert_with(|| Inspected(pid).tcp_tables().concat());
+            (pid, Self::read(&Inspected(pid).socket_descriptors(), table))
+        };
+        pids.iter().map(of).collect()
+    }
+
     /// `descriptors` has each descriptor with its inode.
     fn read(descriptors: &[(u64, u64)], table: &str) -> Self {
         let rows: Vec<(u64, Socket)> = table.lines().filter_map(row).collect();

@@ -101,6 +101,11 @@ impl Inspected {
         tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok())
     }
 
+    /// The name of its network namespace.
+    pub(crate) fn network_namespace(self) -> io::Result<std::path::PathBuf> {
+        fs::read_link(self.path("ns/net"))
+    }
+
     /// The TCP sockets of its network namespace, for IPv4 and for IPv6.
     pub(crate) fn tcp_tables(self) -> [String; 2] {
         ["net/tcp", "net/tcp6"].map(|name| self.read(name).unwrap_or_default())

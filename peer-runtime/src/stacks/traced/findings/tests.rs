@@ -60,7 +60,7 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
         (0..nodes.len()).map(|at| NodeState { id: &ids[at], actors: nodes[at], sockets: &sockets[at] }).collect();
     let sent_at = Instant::now();
     let at = sent_at + Duration::from_secs(3);
-    let seen = Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at });
+    let seen = Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at, until: at });
     let connections = [Tracked { endpoint: endpoint(TEST, 0), seen: [sent_at, at], framed: seen, plain: seen }];
     let clients = Clients { connections: &connections, framings: &vec![Framing::Plain; nodes.len()], failed_at: at };
     Findings::of(&states, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang

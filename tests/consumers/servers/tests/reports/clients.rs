@@ -6,9 +6,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The time-out of a request that is to succeed, and of one that meets a bug.
+/// The time-out of a request that is to succeed, and of one that meets a bug. The heaps of three nodes must be
+/// copied twice in that time, also on a busy machine.
 pub const PATIENT: Duration = Duration::from_secs(30);
-pub const IMPATIENT: Duration = Duration::from_millis(1500);
+pub const IMPATIENT: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy)]
 pub enum Server {

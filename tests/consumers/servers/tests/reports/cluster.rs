@@ -38,16 +38,13 @@ impl Depot {
     }
 }
 
-/// Long enough for two copies of three heaps, also on a busy machine.
-const GIVES_UP: Duration = Duration::from_secs(4);
-
 /// Sends a request to the second node.
 async fn hangs(bug: &str, protocol: usize, request: &str) -> peer::Result {
     let depot = Depot::start(bug).await?;
     let _subscription = depot.open(2, "watch")?;
     // The kernel dates a request by a clock that ticks every few milliseconds.
     servers::work(50).await;
-    depot.ask(1, protocol, request, if protocol < LINES { GIVES_UP } else { IMPATIENT }).await
+    depot.ask(1, protocol, request, IMPATIENT).await
 }
 
 macro_rules! rings {
@@ -109,7 +106,7 @@ case!(a_panic_outranks_a_long_poll_and_is_counted, polls_after_panics(), |report
 async fn three_reports() -> peer::Result {
     let depot = Depot::start("").await?;
     let _others = [depot.open(1, "report")?, depot.open(1, "report")?];
-    depot.ask(1, HTTP, "report", GIVES_UP + IMPATIENT).await
+    depot.ask(1, HTTP, "report", 2 * IMPATIENT).await
 }
 
 case!(a_pool_deadlocks_after_some_work, three_reports(), |report: Report| {

@@ -9,7 +9,7 @@ use peer::prelude::*;
 use servers::queue_client::QueueClient;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::clients::{IMPATIENT, Server};
+use crate::clients::Server;
 use crate::report::Report;
 
 /// The heap of each server in MiB, unless the variable `HEAP` is set.
@@ -51,7 +51,9 @@ impl Client {
             return Ok(Self::Http1(config.new_agent(), port));
         }
         let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(GIVES_UP);
-        Ok(Self::Http2(QueueClient::new(endpoint.http2_keep_alive_interval(IMPATIENT / 3).connect().await?)))
+        Ok(Self::Http2(QueueClient::new(
+            endpoint.http2_keep_alive_interval(Duration::from_millis(500)).connect().await?,
+        )))
     }
 
     async fn request(&mut self, operation: &str) -> peer::Result {
