@@ -1,6 +1,6 @@
 //! Reads text that others wrote: the output of servers, and the errors of their clients.
 //!
-//! No other module looks for words in a text, and this one is never given a text of this crate.
+//! The failure of a test may quote an error of this crate, so the wording of those errors reaches `client_errors`, too.
 
 pub(crate) mod backtrace;
 pub(crate) mod client_errors;
