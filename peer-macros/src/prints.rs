@@ -16,7 +16,25 @@ const KEYWORDS: [&str; 6] = ["if", "while", "match", "return", "break", "in"];
 /// Returns the body with each such call wrapped.
 pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
     // Most tests print nothing, and the search is much faster than the walk.
-    body.to_string().contains("print").then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
+    let prints = body.to_string().contains("print") && !source_file().is_some_and(|source| has_own_macro(&source));
+    prints.then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
+}
+
+fn source_file() -> Option<String> {
+    let path = proc_macro::is_available().then(|| proc_macro::Span::call_site().local_file())??;
+    std::fs::read_to_string(path).ok()
+}
+
+/// Whether a file defines or imports another macro under one of the names. That macro may expect other arguments.
+fn has_own_macro(source: &str) -> bool {
+    let has_name = |text: &str| {
+        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| MACROS.iter().any(|(name, _)| word == *name))
+    };
+    let code = source.lines().filter_map(|line| line.split("//").next()).collect::<Vec<_>>().join(" ");
+    let mut defined = code.split("macro_rules!").skip(1).filter_map(|rest| rest.split(['{', '(', '[']).next());
+    let mut imported = code.split(';').filter_map(|item| Some(item.rsplit_once("use ")?.1.trim_start_matches("::")));
+    defined.any(has_name)
+        || imported.any(|paths| !paths.starts_with("std::") && !paths.contains('!') && has_name(paths))
 }
 
 /// `None` if nothing changes, so that groups keep their exact spans.
@@ -87,6 +105,23 @@ mod tests {
             }) {}
         });
         assert_eq!(calls(&body), 3);
+    }
+
+    #[test]
+    fn a_file_may_have_its_own_macro() {
+        for source in
+            ["macro_rules! println { ($a:expr) => {} }", "use log::{\n    info as eprint,\n};", "use a::print;"]
+        {
+            assert!(has_own_macro(source), "{source}");
+        }
+        for source in [
+            "macro_rules! say { () => { println!() } }",
+            "use std::println as info; use a::printer;",
+            "// use a::println;",
+            "f(\"in use \", println!());",
+        ] {
+            assert!(!has_own_macro(source), "{source}");
+        }
     }
 
     #[test]

@@ -25,6 +25,7 @@ mod lints;
 mod mailbox;
 mod nodes;
 mod otp_manual;
+mod own_macros;
 mod program;
 mod promises;
 mod resources;

@@ -28,6 +28,7 @@ mod short_path;
 mod signals;
 mod spawned_threads;
 mod tcp_owner;
+mod tcp_table;
 mod wakeups;
 
 pub(crate) use clone::spawn;
@@ -55,4 +56,6 @@ pub(crate) use short_path::ShortPath;
 pub(crate) use signals::{SignalFd, block_signals, close_from};
 pub(crate) use spawned_threads::report_stack_overflow;
 pub(crate) use tcp_owner::is_connected_to;
+#[cfg(stacks)]
+pub(crate) use tcp_table::{TcpRow, TcpState};
 pub(crate) use wakeups::{Arrivals, Wakeups, acknowledge};

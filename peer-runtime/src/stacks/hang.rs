@@ -108,8 +108,8 @@ pub(crate) enum State {
 pub(crate) enum Link {
     /// It holds what a wait of this kind needs.
     Holds(WaitKind),
-    /// Only an address on its stack says that it holds the lock.
-    MayHold,
+    /// Only an address on its stack says so.
+    MayHold(WaitKind),
     /// It has the other end of a connection.
     Connection,
     /// It has the listener in whose queue a connection waits.

@@ -36,9 +36,40 @@ pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Us
     uses.max().unwrap_or(Use::Kept)
 }
 
+/// Whether the variable `name` is dropped on every way to the last of these lines: a statement drops it in a block around that
+/// line, and no later one declares it again. The indentation shows the blocks.
+pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
+    let code = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
+    let code: Vec<&str> = code.filter_map(|(_, line)| line.split("//").next()).map(str::trim_end).collect();
+    let (statement, mut outermost) = (format!("drop({name});"), usize::MAX);
+    for line in code.iter().rev().filter(|line| !line.is_empty()) {
+        let text = line.trim_start();
+        outermost = outermost.min(line.len() - text.len());
+        if text.rsplit("::").next() == Some(&statement) && line.len() - text.len() == outermost {
+            return true;
+        }
+        let assigned = text.split_once('=').map_or("", |(left, _)| left);
+        if assigned.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name) {
+            return false;
+        }
+    }
+    false
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_drop_counts_only_on_the_way_to_the_line() {
+        let dropped = |code: &str| is_dropped(&format!("let rows = take();\n{code}"), "rows", 1..=9);
+        assert!(dropped("drop(rows); // done\n\nsend().await;"));
+        assert!(dropped("std::mem::drop(rows);\nif late {\n    send().await;"));
+        assert!(!dropped("if late {\n    drop(rows);\n    return;\n}\nsend().await;"));
+        assert!(!dropped("if late {\n    drop(rows);\n} else {\n    send().await;"));
+        assert!(!dropped("drop(rows);\nrows = take();\nsend().await;"));
+        assert!(!dropped("drop(all_rows);\nsend().await;"));
+    }
 
     #[test]
     fn a_variable_is_kept_unless_it_is_passed_on() {

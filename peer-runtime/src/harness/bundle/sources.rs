@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::diag::location::Location;
 use crate::util::cargo;
 
 /// How many lines an excerpt has before and after its location.
@@ -18,21 +19,11 @@ pub(crate) struct Excerpt {
     pub(crate) text: String,
 }
 
-/// The source locations in a text: `file:line` or `file:line:column`.
-pub(crate) fn locations(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|c: char| c.is_whitespace() || "()`,;".contains(c));
-    words.map(|word| word.trim_end_matches([':', '.'])).filter(|word| split(word).is_some())
-}
-
-fn split(location: &str) -> Option<(&Path, usize)> {
-    let mut parts = location.split(':');
-    let (file, line) = (Path::new(parts.next()?), parts.next()?.parse().ok()?);
-    EXTENSIONS.contains(&file.extension()?.to_str()?).then_some((file, line))
-}
-
-/// Returns `None` if this machine does not have that line.
+/// Returns `None` if this machine does not have that line, or if the file is no source code.
 pub(crate) fn excerpt(location: &str) -> Option<Excerpt> {
-    let (file, line) = split(location)?;
+    let Location { file, line, .. } = Location::parse(location)?;
+    let (file, line) = (Path::new(&file), line as usize);
+    file.extension()?.to_str().filter(|extension| EXTENSIONS.contains(extension))?;
     let mut paths = cargo::workspace_root().into_iter().chain([PathBuf::new()]).map(|root| root.join(file));
     let path = paths.find(|path| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LARGEST))?;
     let source = fs::read_to_string(path).ok()?;

@@ -171,9 +171,11 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
     if let Some(call) = calls.first() {
         all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
     }
-    // A request that the servers only suggest says less than the place of the test.
-    if !all.iter().any(|it| !matches!(it, Finding::Request(request) if request.waited.is_none())) {
-        all.splice(0..0, evidence.place.clone().map(Finding::Test));
+    // A request that the servers only suggest says less than the place of the test. Any request may be a subscription.
+    if calls.is_empty() {
+        let is_seen = |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
+        let at = usize::from(all.first().is_some_and(is_seen));
+        all.splice(at..at, evidence.place.clone().map(Finding::Test));
     }
     all
 }

@@ -5,16 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::orphans::listed_children;
+use super::tcp_table::{self, TcpState};
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
 
 /// The most processes that are read of one tree.
 const PROCESSES: usize = 64;
-/// The state of a listener in `/proc/net/tcp`.
-const LISTEN: &str = "0A";
 /// Version 1 of control groups shows a number above this one if there is no limit.
 const UNLIMITED: u64 = 1 << 62;
 
-/// The listeners of each network namespace, by their inodes. The kernel takes milliseconds to list them.
+/// The listeners of each network namespace, by their inodes.
 type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 
 /// Reads the limits of each process with its descendants, since a script or a supervisor may have started the server.
@@ -97,20 +96,11 @@ impl Process {
             return Vec::new();
         };
         let all = namespaces.entry(namespace).or_insert_with(|| {
-            let tables = ["net/tcp", "net/tcp6"].map(|table| read(self.path.join(table)));
-            tables.iter().flat_map(|table| table.lines()).filter_map(listener).collect()
+            let rows = tcp_table::read(&self.path).into_iter().filter(|row| row.state == TcpState::Listening);
+            rows.map(|row| (row.inode, Listener { port: row.local.port(), unaccepted: row.queued })).collect()
         });
         sockets.into_iter().filter_map(|inode| Some((inode, *all.get(&inode)?))).collect()
     }
-}
-
-/// Reads `0: 0100007F:1B58 00000000:0000 0A 00000000:0000000C 00:00000000 00000000 0 0 4711 ..`.
-fn listener(line: &str) -> Option<(u64, Listener)> {
-    let mut fields = line.split_ascii_whitespace();
-    let (address, state, queues) = (fields.nth(1)?, fields.nth(1)?, fields.next()?);
-    let last_number = |field: &str| u64::from_str_radix(field.rsplit(':').next()?, 16).ok();
-    let port = last_number(address).filter(|_| state == LISTEN)?.try_into().ok()?;
-    Some((fields.nth(4)?.parse().ok()?, Listener { port, unaccepted: last_number(queues)? }))
 }
 
 /// The fullest group with a limit, among those that `membership` lists and the groups around them.

@@ -2,41 +2,26 @@
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
+use std::path::Path;
 use std::{fs, io};
 
 use socket2::SockRef;
 
+use super::tcp_table;
+
 /// Whether the other end of `socket` belongs to the process `pid` or to one below it.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
-    let address = |address: io::Result<socket2::SockAddr>| address.ok()?.as_socket();
+    let address = |address: io::Result<socket2::SockAddr>| {
+        // The table has no scope of an address.
+        address.ok()?.as_socket().map(|address| SocketAddr::new(address.ip(), address.port()))
+    };
     let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else {
         return Ok(false);
     };
-    Ok(inode(theirs, ours).is_some_and(|inode| has(pid, &format!("socket:[{inode}]"))))
-}
-
-/// The number of the socket that is connected from `local` to `remote`.
-fn inode(local: SocketAddr, remote: SocketAddr) -> Option<String> {
-    let table = fs::read_to_string(if local.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" }).ok()?;
-    let (local, remote) = (shown(local), shown(remote));
-    table.lines().find_map(|line| {
-        let mut columns = line.split_whitespace().skip(1);
-        let is_it = columns.next()? == local && columns.next()? == remote;
-        // Behind the state, two queues, a timer, a count, the user and a time-out.
-        is_it.then(|| columns.nth(6).map(str::to_owned))?
-    })
-}
-
-/// An address as the kernel lists it: each group of four bytes in the order of this machine.
-fn shown(address: SocketAddr) -> String {
-    let bytes = match address {
-        SocketAddr::V4(v4) => v4.ip().octets().to_vec(),
-        SocketAddr::V6(v6) => v6.ip().octets().to_vec(),
-    };
-    let (groups, _) = bytes.as_chunks();
-    let ip: String = groups.iter().map(|group| format!("{:08X}", u32::from_ne_bytes(*group))).collect();
-    format!("{ip}:{:04X}", address.port())
+    let mut rows = tcp_table::of_family(Path::new("/proc/self"), ours.is_ipv4()).into_iter();
+    let row = rows.find(|row| (row.local, row.remote) == (theirs, ours));
+    Ok(row.is_some_and(|row| has(pid, &format!("socket:[{}]", row.inode))))
 }
 
 /// Whether the process has this file open, or one below it.

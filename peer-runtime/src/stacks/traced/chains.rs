@@ -83,8 +83,10 @@ impl<'a> Chains<'a> {
                 followed.chain.end = if is_own { End::Unknown } else { End::Loop };
                 return;
             }
-            let is_guessed_lock = holder.is_guess && edge.link == Link::Holds(WaitKind::Lock);
-            let edge = if is_guessed_lock { Edge { link: Link::MayHold, ..edge } } else { edge };
+            let edge = match edge.link {
+                Link::Holds(kind) if holder.is_guess => Edge { link: Link::MayHold(kind), ..edge },
+                _ => edge,
+            };
             next = self.visit(holder.id, Some(edge), followed);
             if self.graph.actor(holder.id).frames.is_empty() && next.is_none() && edge.from.is_some() {
                 followed.chain.end = self.dead_end(edge, &[]);

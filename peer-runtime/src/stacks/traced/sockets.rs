@@ -1,14 +1,9 @@
 //! The TCP sockets of a process.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use crate::os::Inspected;
-
-/// States of a socket in `/proc/net/tcp`.
-const ESTABLISHED: u64 = 1;
-const CLOSE_WAIT: u64 = 8;
-const LISTEN: u64 = 10;
+use crate::os::{Inspected, TcpRow, TcpState};
 
 /// One end of a connection. A listener has no remote address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,27 +43,27 @@ pub(super) struct Sockets {
 
 impl Sockets {
     pub(super) fn of(pid: u32) -> Self {
-        let descriptors = Inspected(pid).socket_descriptors();
-        if descriptors.is_empty() {
-            return Self::default();
-        }
-        Self::read(&descriptors, &Inspected(pid).tcp_tables().concat())
+        Self::of_all(&[pid]).remove(&pid).unwrap_or_default()
     }
 
     /// The sockets of several processes. Their table is slow to read, and those of one network namespace share it.
     pub(super) fn of_all(pids: &[u32]) -> BTreeMap<u32, Self> {
         let mut tables = BTreeMap::new();
         let of = |&pid: &u32| {
+            let descriptors = Inspected(pid).socket_descriptors();
+            if descriptors.is_empty() {
+                return (pid, Self::default());
+            }
             let namespace = Inspected(pid).network_namespace().map_err(|_| pid);
-            let table = tables.entry(namespace).or_insert_with(|| Inspected(pid).tcp_tables().concat());
-            (pid, Self::read(&Inspected(pid).socket_descriptors(), table))
+            let table = tables.entry(namespace).or_insert_with(|| Inspected(pid).tcp_table());
+            (pid, Self::read(&descriptors, table))
         };
         pids.iter().map(of).collect()
     }
 
     /// `descriptors` has each descriptor with its inode.
-    fn read(descriptors: &[(u64, u64)], table: &str) -> Self {
-        let rows: Vec<(u64, Socket)> = table.lines().filter_map(row).collect();
+    fn read(descriptors: &[(u64, u64)], table: &[TcpRow]) -> Self {
+        let rows: Vec<(u64, Socket)> = table.iter().map(|row| (row.inode, socket(row))).collect();
         let by_inode: BTreeMap<u64, Socket> = rows.iter().copied().collect();
         let open = descriptors.iter().filter_map(|(descriptor, inode)| Some((*descriptor, *by_inode.get(inode)?)));
         let listening = Self { open: open.collect(), unaccepted: Vec::new() };
@@ -91,31 +86,11 @@ impl Sockets {
     }
 }
 
-/// Reads `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`, and returns the inode, too.
-fn row(line: &str) -> Option<(u64, Socket)> {
-    let number = |text| u64::from_str_radix(text, 16).ok();
-    let mut fields = line.split_ascii_whitespace().skip(1);
-    let (local, remote, state) = (fields.next()?, fields.next()?, number(fields.next()?)?);
-    let (unread, inode) = (number(fields.next()?.split_once(':')?.1)?, fields.nth(4)?.parse().ok()?);
-    // A busy machine has thousands of rows for closed connections.
-    if inode == 0 && ![ESTABLISHED, CLOSE_WAIT].contains(&state) {
-        return None;
-    }
-    let (endpoint, is_hung_up) = (Endpoint::new(address(local)?, address(remote)?), state == CLOSE_WAIT);
+fn socket(&TcpRow { local, remote, state, queued, .. }: &TcpRow) -> Socket {
+    let (is_listener, is_hung_up) = (state == TcpState::Listening, state == TcpState::HungUp);
     // The end of the data counts as a byte.
-    let has_unread_data = unread > u64::from(is_hung_up);
-    Some((inode, Socket { endpoint, is_listener: state == LISTEN, is_hung_up, has_unread_data }))
-}
-
-/// The kernel prints an address as words of 32 bits, in the byte order of the machine.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let word = |at: usize| u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16).ok().map(u32::to_ne_bytes);
-    let ip = match ip.len() {
-        8 => IpAddr::from(word(0)?),
-        _ => IpAddr::from(<[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].concat()).ok()?),
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
+    let has_unread_data = queued > u64::from(is_hung_up);
+    Socket { endpoint: Endpoint::new(local, remote), is_listener, is_hung_up, has_unread_data }
 }
 
 #[cfg(test)]
@@ -143,12 +118,10 @@ mod tests {
         assert!(sockets.unaccepted.iter().any(|it| it.endpoint == queued.endpoint.other()));
     }
 
-    #[cfg(target_endian = "little")]
     #[test]
     fn a_mapped_address_is_one_of_ipv4() {
-        let (_, socket) =
-            row("1: 0000000000000000FFFF00000100007F:1B58 0000000000000000FFFF00000200007F:D2F0 08 0:1 0:0 0 0 0 47")
-                .unwrap();
+        let [local, remote] = ["[::ffff:127.0.0.1]:7000", "[::ffff:127.0.0.2]:54000"].map(|it| it.parse().unwrap());
+        let socket = socket(&TcpRow { local, remote, state: TcpState::HungUp, queued: 1, inode: 47 });
         assert_eq!(
             socket.endpoint.local.to_string() + &socket.endpoint.remote.to_string(),
             "127.0.0.1:7000127.0.0.2:54000"

@@ -97,6 +97,13 @@ fn a_proof_needs_no_time_out_and_a_path_does() {
 }
 
 #[test]
+fn an_open_request_does_not_hide_where_the_test_waits() {
+    let paths = rank(&Evidence { place: Some("at t.rs:3".into()), ..time_out(long_poll()) }).cause.unwrap().paths;
+    let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
+    assert!(matches!(paths[..], [Finding::Request(_), Finding::Test(_)]), "{paths:?}");
+}
+
+#[test]
 fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     let class = |cycle, has_waited| {
         let symptom = Symptom { has_waited, ..Symptom::default() };

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use super::node_facts;
 use super::timeline::VERSION;
+use crate::diag::foreign::places;
 use crate::diag::location::Location;
 use crate::diag::node_id::NodeId;
 use crate::diag::span::Span;
@@ -119,7 +120,7 @@ impl Summary<'_> {
         let nodes = self.result.details.nodes.all().filter(|(node, _)| is_ours(&node.node));
         let crashes = nodes.flat_map(|(node, _)| node.crash.iter().chain([&node.crash_details]));
         let cause = self.result.cause.iter().filter(|cause| is_ours(cause));
-        let named = cause.chain(crashes).flat_map(|text| sources::locations(text));
+        let named = cause.chain(crashes).flat_map(|text| places::all(text));
         let frames = stacks
             .iter()
             .filter(|node| is_ours(&node.node))

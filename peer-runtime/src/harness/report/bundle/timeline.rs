@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use crate::diag::foreign::log_lines;
+use crate::diag::foreign::client_errors::mentions;
+use crate::diag::foreign::{log_lines, places};
 use crate::diag::labels::Labels;
-use crate::harness::bundle::sources;
-use crate::harness::outcome::AttemptOutcome;
+use crate::diag::location::Location;
+use crate::harness::outcome::{AttemptOutcome, Finding};
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::{is_error, seconds};
 use crate::harness::report::render::result::Rendered;
@@ -69,7 +70,7 @@ impl<'a> Timeline<'a> {
         if dropped > 0 {
             events.push(Event::new(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out")));
         }
-        events.extend(result.details.output.iter().map(|line| output(line, result)));
+        events.extend(result.details.output.iter().map(|line| output(line, result, last)));
         events.extend(last.lane.iter().map(|entry| of_test(entry, since, &last.labels)));
         let connections = last.peers.stacks.connections().iter().filter(|connection| connection.seen[1] >= since);
         events.extend(connections.map(|it| connection(it, since)));
@@ -120,20 +121,28 @@ fn activities<'a>(peer: &'a Snapshot, crash: Option<&str>, since: Instant) -> Ve
 }
 
 /// A line of the console.
-fn output<'a>(line: &'a Line, result: &Rendered<'_>) -> Event<'a> {
-    // The report does not name panics that were caught or expected.
-    let is_reported_panic = || {
-        let location = line.text.split_once("panicked at ").and_then(|(_, rest)| sources::locations(rest).next());
-        let mut reported = result.cause.iter().chain(&result.details.comments);
-        location.is_some_and(|location| reported.any(|text| text.contains(location)))
-    };
+fn output<'a>(line: &'a Line, result: &Rendered<'_>, last: &AttemptOutcome) -> Event<'a> {
     let kind = match line.kind {
         LineKind::Fault => "fault",
-        _ if is_reported_panic() => "panic",
+        _ if places::of_panic(&line.text).is_some_and(|at| is_reported(at, result, last)) => "panic",
         LineKind::Note => "note",
         LineKind::Output => "output",
     };
     Event { node: local(&line.node), is_error: is_error(line), ..Event::new(line.at, kind, &line.text) }
+}
+
+/// Whether the panic at this location is a finding, a failure or the reason of a crash. Otherwise it was caught or expected.
+fn is_reported(at: &str, result: &Rendered<'_>, last: &AttemptOutcome) -> bool {
+    let findings = last.first_cause.iter().flat_map(|cause| &cause.proofs).chain(&last.asides);
+    let mut found = findings.flat_map(|it| match &it.finding {
+        Finding::Panic(panic) => [Some(&panic.location), panic.raised_at.as_ref()],
+        Finding::Exit(exit) => [exit.location.as_ref(), None],
+        _ => [None; 2],
+    });
+    let (location, mut problems) = (Location::parse(at), last.problem.iter().chain(last.later.iter().map(|it| &it.1)));
+    found.any(|it| it.is_some() && it == location.as_ref())
+        || problems.any(|problem| problem.location().as_deref() == Some(at) || mentions(&problem.to_string(), at))
+        || result.details.nodes.all().any(|(node, _)| node.crash.as_ref().is_some_and(|why| mentions(why, at)))
 }
 
 /// What the test itself did.

@@ -50,8 +50,12 @@ fn subject(nodes: &[NodeId]) -> String {
     match nodes {
         [] => String::new(),
         [only] => only.to_string(),
-        [first, others @ ..] => format!("{first} and {}", counted(others.len() as u64, "more node")),
+        [first, others @ ..] => format!("{first} and {}", more_nodes(others)),
     }
+}
+
+pub(super) fn more_nodes(others: &[NodeId]) -> String {
+    counted(others.len() as u64, "more node")
 }
 
 fn counted(count: u64, noun: &str) -> String {

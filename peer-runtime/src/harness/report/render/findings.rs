@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use super::{facts, waits};
-use crate::diag::node_id::NodeId;
+use super::facts::{self, more_nodes};
+use super::waits;
 use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic, Returned};
 use crate::stacks::hang::{Chain, End, Missing, Request};
 use crate::util::timeouts::tenths;
@@ -89,10 +89,6 @@ fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
         let _ = write!(text, "\n  and {}: {}", more_nodes(others), waits::list(others));
     }
     text
-}
-
-fn more_nodes(others: &[NodeId]) -> String {
-    format!("{} more node{}", others.len(), if others.len() == 1 { "" } else { "s" })
 }
 
 fn text(finding: &Finding, with_time: bool) -> String {

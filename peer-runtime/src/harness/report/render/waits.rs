@@ -59,7 +59,8 @@ fn lead(link: Link) -> &'static str {
         Link::Holds(WaitKind::Reply) => "the reply is due from",
         Link::Holds(WaitKind::Join | WaitKind::JoinAny) => "it waits for the end of",
         Link::Holds(_) => "the lock is held by",
-        Link::MayHold => "the lock is probably held by",
+        Link::MayHold(WaitKind::Join) => "it probably waits for the end of",
+        Link::MayHold(_) => "the lock is probably held by",
         Link::Connection => "the connection leads to",
         Link::Listener => "the connection is not accepted yet; the listener is in",
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 
+use crate::os::linux::tcp_table::{self, TcpRow};
+
 /// The system calls that read from or write to the descriptor in their first argument.
 const TRANSFERS: [libc::c_long; 8] = [
     libc::SYS_read,
@@ -106,9 +108,9 @@ impl Inspected {
         fs::read_link(self.path("ns/net"))
     }
 
-    /// The TCP sockets of its network namespace, for IPv4 and for IPv6.
-    pub(crate) fn tcp_tables(self) -> [String; 2] {
-        ["net/tcp", "net/tcp6"].map(|name| self.read(name).unwrap_or_default())
+    /// The TCP sockets of its network namespace.
+    pub(crate) fn tcp_table(self) -> Vec<TcpRow> {
+        tcp_table::read(self.path("").as_ref())
     }
 
     /// The descriptors of the sockets of a process, by their inodes.

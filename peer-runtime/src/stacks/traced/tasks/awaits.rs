@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use super::types::{Type, Types};
+use crate::diag::foreign::source_code;
+use crate::diag::location::Location;
 use crate::diag::stack_frame::{StackFrame, is_users_file};
 
 /// The states before those of the `await`s: not started, returned, panicked.
@@ -49,6 +51,14 @@ pub(super) fn frame(
     let found = (1..).zip(source.lines()).filter(|(line, text)| body.contains(line) && is_use(text)).nth(earlier);
     let line = found.map_or(*start, |(line, _)| line);
     Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
+}
+
+/// The variables that a function of the user has dropped before it waits in this frame. The future keeps their bytes.
+pub(super) fn dropped(future: &Type, locals: &Type, frame: &StackFrame) -> Option<Vec<&'static str>> {
+    let ((file, start), end) = (future.members[0].declared.as_ref()?, Location::parse(frame.location.as_ref()?)?);
+    let source = fs::read_to_string(file).ok().filter(|_| file.ends_with(&end.file))?;
+    let names = locals.members.iter().map(|local| local.name);
+    Some(names.filter(|name| source_code::is_dropped(&source, name, *start..=end.line.into())).collect())
 }
 
 #[cfg(test)]

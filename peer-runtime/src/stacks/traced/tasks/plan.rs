@@ -108,12 +108,15 @@ impl Plans {
         if let Some(kind) = library::of_function(&future.path) {
             steps.push((0, Step::Purpose(kind, self.name(future))));
         } else {
-            let frame = awaits::frame(&mut self.types, future, state, self.root);
+            let (frame, mut dropped) = (awaits::frame(&mut self.types, future, state, self.root), Vec::new());
             if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_of_user()) {
+                dropped = awaits::dropped(future, locals, &frame).unwrap_or_default();
                 let callee = by_macro.map(|name| &*name.leak()).or_else(|| Some(self.name(awaited?.1)));
                 steps.push((0, Step::Function(frame, callee.unwrap_or_default())));
             }
-            for local in locals.members.iter().filter(|local| local.name != "__awaitee") {
+            for local in
+                locals.members.iter().filter(|local| local.name != "__awaitee" && !dropped.contains(&local.name))
+            {
                 let of = self.types.get(local.of);
                 self.add((local.offset, of), Role::Owned, DEPTH, steps);
             }

@@ -11,7 +11,7 @@ use servers::queue_server::{Queue, QueueServer};
 use servers::{DEPOT_PORTS, arguments, bug, work};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, Semaphore, mpsc, watch};
+use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, watch};
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
@@ -73,6 +73,7 @@ async fn run(request: &str, protocol: Protocol) -> Result {
         ("watch", _) => drop(KEYS.subscribe().wait_for(|key| key == "color").await), // <- long_poll
         ("put", _) => KEYS.send_modify(|_| {}),
         ("report", _) => report().await?,
+        ("audit", _) => audit().await,
         ("replicate", _) => drop(tokio::spawn(async { replicate() }).await),
         ("catch_up", _) => drop(tokio::spawn(catch_up())),
         ("checksum", _) => drop(thread::spawn(checksum)),
@@ -110,6 +111,16 @@ async fn report() -> Result {
     work(1000).await;
     let _totals = POOL.acquire().await?; // <- second_permit
     Ok(())
+}
+
+/// Reads the ledger twice. In between, a client takes a lease on it, whose guard lies in a list.
+async fn audit() {
+    static LEASES: std::sync::Mutex<Vec<MutexGuard<'static, u64>>> = std::sync::Mutex::new(Vec::new());
+    let ledger = LEDGER.lock().await;
+    let before = *ledger;
+    drop(ledger);
+    LEASES.lock().unwrap().extend(LEDGER.try_lock());
+    assert_eq!(*LEDGER.lock().await, before); // <- audits_again
 }
 
 fn replicate() {

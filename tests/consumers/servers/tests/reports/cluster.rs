@@ -91,6 +91,11 @@ case!(a_wait_is_followed_to_another_node, hangs("", HTTP, "forward-0"), |report:
     assert!(report.path().split("leads to").nth(1).unwrap().split('`').nth(1).unwrap().contains("-1-"));
 });
 
+case!(a_dropped_guard_holds_nothing, hangs("", LINES, "audit"), |report: Report| {
+    report.follows("waits for a lock", "audits_again");
+    assert!(!report.0.contains("deadlock"));
+});
+
 async fn polls_after_panics() -> peer::Result {
     let depot = Depot::start("follower_panics").await?;
     depot.ask(1, HTTP, "replicate", PATIENT).await?;
