@@ -1,4 +1,4 @@
-//! What a test itself did: the lines that it printed, and its attempts in `eventually`. Only a bundle shows them.
+//! What a test itself did: the lines that it printed, and its attempts in `eventually`. A bundle shows them.
 
 #![cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
 
@@ -97,6 +97,11 @@ impl Lane {
             all.pop_front();
         }
         all.push_back(attempt);
+    }
+
+    /// The attempts of `eventually` that have ended last.
+    pub(crate) fn last_attempts(&self) -> Option<Attempts> {
+        self.attempts.lock().iter().max_by_key(|series| series.ended).cloned()
     }
 
     /// The lines, oldest first, and then the attempts.

@@ -14,7 +14,7 @@ pub(crate) struct Hang {
     pub(crate) cycles: Vec<Cycle>,
     /// Each begins with a thread or a task that spins, or that blocks its runtime.
     pub(crate) stalls: Vec<Chain>,
-    /// The newest request first.
+    /// The likeliest reason for the failure first.
     pub(crate) requests: Vec<Request>,
     /// The remote functions that were called and have not returned, by their paths.
     pub(crate) calls: Vec<(String, Chain)>,
@@ -78,6 +78,8 @@ pub(crate) enum End {
     Unread(NodeId),
     /// Its connection leads to this node, where none of the user's code was found to have it.
     Unseen(NodeId),
+    /// No thread or task was found with a permit of its semaphore.
+    NoPermit,
     /// No holder of its lock was found. The address of the lock is on the stacks of these threads, which have no order.
     AnyOf(Vec<Party>),
 }
@@ -172,7 +174,7 @@ impl State {
             Self::Spins => "spins",
             Self::BlocksRuntime => "blocks its async runtime",
             Self::LeavesMessages => "leaves messages in its channel",
-            Self::Moves => "is active",
+            Self::Moves => "still runs now and then",
             Self::Waits(Some(WaitKind::Lock)) => "waits for a lock",
             Self::Waits(Some(WaitKind::FullChannel)) => "waits to send on a full channel",
             Self::Waits(Some(WaitKind::Permit)) => "waits for a semaphore",

@@ -28,6 +28,8 @@ pub(super) struct Evidence {
 pub(super) struct Symptom {
     /// Whether it waited for something that did not happen in time.
     pub(super) has_waited: bool,
+    /// Whether it was repeating a check that ended quickly, so that it waited for no request.
+    pub(super) is_polling: bool,
     pub(super) is_barrier: bool,
     pub(super) is_lost_connection: bool,
     /// Whether it is the panic, the crash or the failed boot of a node, and so says why.

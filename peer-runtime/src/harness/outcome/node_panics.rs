@@ -10,6 +10,7 @@ use crate::diag::stack_frame::StackFrame;
 use crate::origin::Snapshot;
 use crate::scope::{Line, PrintedPanic, Scope};
 use crate::stacks::Stacks;
+use crate::util::cargo;
 use crate::util::sanitize;
 use crate::util::timeouts::Deadline;
 use crate::util::truncate;
@@ -62,7 +63,8 @@ impl NodePanics {
                 } else if let Some((_, number)) =
                     numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
                 {
-                    let caller = panic::users_location(&peer.backtrace(*number, deadline), "");
+                    let root = cargo::workspace_root().unwrap_or_default();
+                    let caller = panic::users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
                     all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
                 }
             }

@@ -37,14 +37,19 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     }
     // A request that does not lead to a proof may be a subscription, and one that does says enough.
     let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
+    let mut unrelated = Vec::new();
     if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
         paths = vec![path.clone()];
+    } else if symptom.is_polling {
+        unrelated.extend(paths.extract_if(.., |path| matches!(path, Finding::Request(_))));
     }
     let mut proofs = counted(proofs);
     // What else is wrong after a crash may follow from it.
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
     asides.retain(|aside| !has_crash || aside.finding.before().is_some());
+    unrelated.retain(|request| proofs.is_empty() && !request.parties().is_empty());
+    asides.extend(counted(unrelated).into_iter().take(LISTED));
     let shown: Vec<&Finding> = proofs.iter().chain(&asides).map(|it| &it.finding).chain(&paths).collect();
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));

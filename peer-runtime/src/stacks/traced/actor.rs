@@ -69,6 +69,8 @@ pub(super) enum Holding {
     Sure(Resource),
     /// This address is on the stack of the thread. It may be left over from an earlier call.
     Guess(u64),
+    /// A message in its channel holds this address: the sender of a reply, for example.
+    Queued(u64),
     /// The address of what the streams of an HTTP/2 connection share. The same actor has the socket.
     Multiplexer(u64),
     /// The receiver of a channel that has messages, and how many it has received.

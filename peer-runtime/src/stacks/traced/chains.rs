@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
-use crate::stacks::hang::{Chain, Cycle, End, Link, Party};
+use crate::stacks::hang::{Chain, Cycle, End, Link, Party, State};
 
 /// The most actors of a chain, and the most that are listed without an order.
 const LONGEST: usize = 12;
@@ -139,6 +139,7 @@ impl<'a> Chains<'a> {
                 let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
                 if all.is_empty() { End::Unknown } else { End::AnyOf(all) }
             }
+            Link::Holds(WaitKind::Permit) if known.last().is_some_and(|it| it.state != State::Moves) => End::NoPermit,
             _ => End::Unknown,
         }
     }

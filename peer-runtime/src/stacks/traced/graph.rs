@@ -102,6 +102,7 @@ impl<'a> Graph<'a> {
         for held in &actor.holds {
             let (resource, is_guess) = match *held {
                 Holding::Sure(resource) if Some(resource) != own => (resource, false),
+                Holding::Queued(address) => (Resource::Memory(address), false),
                 Holding::Guess(address) => (Resource::Memory(address), true),
                 _ => continue,
             };

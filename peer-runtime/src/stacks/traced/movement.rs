@@ -148,7 +148,7 @@ fn spinning_tasks(process: &Process<'_>, threads: &[Actor], watched: &[Watched],
 }
 
 /// The memory of a running task shows where it waited last, and its thread shows where it is now. So the thread stands for the
-/// task: it gets its connections, and those who wait for its end.
+/// task: it gets its connections and its messages, and those who wait for its end.
 fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample: &TaskSample) {
     let polls = |(thread, actor): &(&&Thread, &mut Actor)| {
         actor.is_in_runtime && actor.progress != Progress::Moves && thread.words.contains(&task.address)
@@ -157,6 +157,8 @@ fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample
         let connections =
             sample.branches.iter().flat_map(Actor::resources).filter(|it| !matches!(it, Resource::Memory(_)));
         actor.holds.extend(connections.chain([Resource::Memory(task.address)]).map(Holding::Sure));
+        let all = sample.branches.iter().flat_map(|branch| &branch.holds);
+        actor.holds.extend(all.filter(|held| matches!(held, Holding::Queued(_))));
     }
 }
 
@@ -191,7 +193,9 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
 fn is_same(before: &[Actor], after: &[Actor]) -> bool {
     let is_same = |(a, b): (&Actor, &Actor)| {
         let is_there = Arc::ptr_eq(&a.frames, &b.frames) || a.frames.is_empty() && b.frames.is_empty();
-        is_there && a.waits == b.waits && a.holds == b.holds
+        // Others add to its channel, also while it is stuck.
+        let is_own = |held: &&Holding| !matches!(held, Holding::Queued(_));
+        is_there && a.waits == b.waits && a.holds.iter().filter(is_own).eq(b.holds.iter().filter(is_own))
     };
     before.len() == after.len() && before.iter().zip(after).all(is_same)
 }

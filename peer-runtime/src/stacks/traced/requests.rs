@@ -1,5 +1,6 @@
 //! Finds the requests that the nodes had not answered when a test failed.
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use super::chains::{Chains, Followed};
@@ -33,6 +34,8 @@ pub(super) struct Clients<'a> {
     /// For each node.
     pub(super) framings: &'a [Framing],
     pub(super) failed_at: Instant,
+    /// When the connections were read last.
+    pub(super) read_at: Instant,
 }
 
 /// A request, and where it leads.
@@ -63,7 +66,8 @@ impl Clients<'_> {
         }
     }
 
-    /// The newest request first. If the test's connections show none, those that only a server shows: the client may be
+    /// Those that the test has given up come first, since its background clients still wait. Then the newest comes first,
+    /// since subscriptions are older. If the test's connections show none, those that only a server shows: the client may be
     /// another process, or have given up before it was watched.
     pub(super) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
         let nodes = chains.graph.nodes;
@@ -78,17 +82,24 @@ impl Clients<'_> {
                 ))
             })
             .collect();
-        seen.sort_by_key(|(.., seen)| std::cmp::Reverse(seen.request.sent_at));
+        let is_open = |seen: &Seen| seen.at == self.read_at;
+        let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
+        seen.sort_by_key(|(.., seen)| (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at)));
         let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
             let edge = chains.graph.across(own, None);
             let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;
             let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
             let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
             let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
-            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })
+            let unanswered = Unanswered { node, port: own.remote.port(), waited: Some(waited), followed };
+            is_sure.then_some((unanswered, is_open(&seen) && is_young(&seen)))
         });
-        let of_test: Vec<_> = of_test.collect();
-        if of_test.is_empty() { self.neglected(chains) } else { of_test }
+        let mut of_test: Vec<_> = of_test.collect();
+        // A busy test always has requests under way.
+        if of_test.iter().any(|(_, is_under_way)| !is_under_way) {
+            of_test.retain(|(_, is_under_way)| !is_under_way);
+        }
+        if of_test.is_empty() { self.neglected(chains) } else { of_test.into_iter().map(|(it, _)| it).collect() }
     }
 
     fn neglected(self, chains: &Chains<'_>) -> Vec<Unanswered> {

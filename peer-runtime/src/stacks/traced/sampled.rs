@@ -58,12 +58,13 @@ impl Sampled {
     /// Inspects the nodes. They must still run.
     pub(super) fn inspect(&self, failed_at: Instant, budget: Duration, functions: &Functions) {
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
-        let connections = if pids.is_empty() { Vec::new() } else { unanswered::read_connections().0 };
+        let (connections, read_at) =
+            if pids.is_empty() { (Vec::new(), failed_at) } else { unanswered::read_connections() };
         // This expires soon.
         let past = unanswered::past(&pids, &connections, failed_at);
         let all = self.side_by_side(past.as_ref(), budget);
         let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
-        let clients = Clients { connections: &connections, framings: &framings, failed_at };
+        let clients = Clients { connections: &connections, framings: &framings, failed_at, read_at };
         let state = |(node, it)| state(node, it, None);
         let now: Vec<NodeState<'_>> = self.nodes.iter().zip(&all).map(state).collect();
         let (mut findings, mut shown, mut age) = (Findings::of(&now, clients, functions), now.clone(), None);

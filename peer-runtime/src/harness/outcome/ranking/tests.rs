@@ -97,6 +97,13 @@ fn a_proof_needs_no_time_out_and_a_path_does() {
 }
 
 #[test]
+fn a_test_that_polls_waits_for_no_request() {
+    let mut evidence = time_out(long_poll());
+    evidence.symptom.is_polling = true;
+    assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
+}
+
+#[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
     let paths = rank(&Evidence { place: Some("at t.rs:3".into()), ..time_out(long_poll()) }).cause.unwrap().paths;
     let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();

@@ -86,7 +86,8 @@ pub(crate) fn aside(aside: &Counted) -> String {
 fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
     let mut text = text(finding, with_time);
     if !others.is_empty() {
-        let _ = write!(text, "\n  and {}: {}", more_nodes(others), waits::list(others));
+        let lead = if matches!(finding, Finding::Request(_)) { "equal requests went to" } else { "and" };
+        let _ = write!(text, "\n  {lead} {}: {}", more_nodes(others), waits::list(others));
     }
     text
 }
@@ -102,7 +103,9 @@ fn text(finding: &Finding, with_time: bool) -> String {
         Finding::Chain(chain) => waits::chain(chain),
         Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
             (steps, _) if steps.is_empty() => unanswered(request),
-            (steps, Some(age)) => format!("{}; {} before the failure:{steps}", unanswered(request), tenths(age)),
+            (steps, Some(age)) => {
+                format!("{}; this was its path {} before the failure:{steps}", unanswered(request), tenths(age))
+            }
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),

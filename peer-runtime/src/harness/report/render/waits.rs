@@ -37,6 +37,9 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         End::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
         End::Unread(node) => write!(text, "\n  {node} has not read what was sent on the connection"),
         End::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
+        End::NoPermit => {
+            write!(text, "\n  no task was found with a permit: they are leaked, forgotten, or in a collection")
+        }
         End::AnyOf(parties) => {
             text.push_str("\n  the holder of the lock is unknown; these refer to it, in no order:");
             for party in parties {

@@ -62,7 +62,8 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     let at = sent_at + Duration::from_secs(3);
     let seen = Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at, until: at });
     let connections = [Tracked { endpoint: endpoint(TEST, 0), seen: [sent_at, at], framed: seen, plain: seen }];
-    let clients = Clients { connections: &connections, framings: &vec![Framing::Plain; nodes.len()], failed_at: at };
+    let framings = &vec![Framing::Plain; nodes.len()];
+    let clients = Clients { connections: &connections, framings, failed_at: at, read_at: at };
     Findings::of(&states, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang
 }
 
@@ -125,6 +126,46 @@ fn neither_a_waiter_nor_a_guess_is_named_as_the_holder() {
     let chain = found(&[&actors], &[]).requests.remove(0).chain;
     let End::AnyOf(unordered) = chain.end else { panic!("{chain:?}") };
     assert_eq!((lines(&chain.parties), lines(&unordered)), (vec![1], vec![2, 3]));
+}
+
+#[test]
+fn a_message_in_a_channel_leads_to_its_receiver() {
+    let reply = Wait { kind: WaitKind::Reply, resource: Some(Resource::Memory(5)) };
+    assert_eq!(cycles(&[actor(1, &[reply], &[Resource::Memory(5)])]), [], "it has sent that sender away");
+    assert_eq!(cycles(&[Actor { holds: vec![Holding::Queued(5)], ..actor(1, &[reply], &[]) }]), [(vec![1], None)]);
+}
+
+#[test]
+fn a_semaphore_without_a_holder_says_so() {
+    let permit = Wait { kind: WaitKind::Permit, resource: Some(Resource::Memory(1)) };
+    let end = |held| {
+        let actors = [actor(1, &[permit], &[socket(TEST)]), actor(2, &[], &[Resource::Memory(held)])];
+        found(&[&actors], &[]).requests.remove(0).chain.end
+    };
+    assert_eq!([end(1), end(2)], [End::Unknown, End::NoPermit]);
+}
+
+#[test]
+fn a_request_that_the_test_has_given_up_comes_first() {
+    let failed_at = Instant::now() + Duration::from_secs(9);
+    let (read_at, ids) = (failed_at + Duration::from_millis(300), [NodeId::named("0")]);
+    // The port of each, its age at the failure in milliseconds, and when it was last seen.
+    let requests = [(1, 5000, read_at), (2, 3000, failed_at), (3, 900, read_at), (4, 100, read_at)];
+    let (mut sockets, mut actors, mut connections) = (Sockets::default(), Vec::new(), Vec::new());
+    let open = |endpoint, is_listener| Socket { endpoint, is_listener, is_hung_up: false, has_unread_data: false };
+    sockets.open.insert(0, open(endpoint(0, 0), true));
+    for (port, age, at) in requests {
+        sockets.open.insert(port.into(), open(endpoint(0, port), false));
+        actors.push(actor(port.into(), &[], &[socket(port)]));
+        let sent_at = failed_at.checked_sub(Duration::from_millis(age)).unwrap();
+        let seen =
+            Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at, until: at });
+        connections.push(Tracked { endpoint: endpoint(port, 0), seen: [sent_at, at], framed: seen, plain: seen });
+    }
+    let clients = Clients { connections: &connections, framings: &[Framing::Plain], failed_at, read_at };
+    let nodes = [NodeState { id: &ids[0], actors: &actors, sockets: &sockets }];
+    let hang = Findings::of(&nodes, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang;
+    assert_eq!(hang.requests.iter().flat_map(|it| lines(&it.chain.parties)).collect::<Vec<_>>(), [2, 3, 1]);
 }
 
 #[test]

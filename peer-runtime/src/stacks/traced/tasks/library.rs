@@ -23,6 +23,7 @@ const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
 const ONESHOT: &str = "alloc::sync::ArcInner";
 const HEADER: &str = "tokio::runtime::task::core::Header";
 const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
+const CHANNEL: &str = "tokio::sync::mpsc::chan::Chan";
 const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
 const SOCKETS: [&str; 4] =
     [SOCKET, "tokio::net::tcp::listener::TcpListener", "std::net::tcp::TcpStream", "std::net::tcp::TcpListener"];
@@ -103,6 +104,44 @@ pub(super) enum Meaning {
     Multiplexer(Route),
 }
 
+/// Where a channel of tokio has its messages: in a list of blocks, each with the slots for a range of positions.
+#[derive(Clone, Copy)]
+pub(super) struct Queue {
+    /// From the receiver, to the pointer to its block and to the position of its next message.
+    pub(super) head: Route,
+    pub(super) position: Route,
+    /// The offsets in a block: its first position, the next block, a bit for each filled slot, and the slots.
+    pub(super) start: u64,
+    pub(super) next: u64,
+    pub(super) filled: u64,
+    pub(super) slots: u64,
+    pub(super) slots_in_block: u64,
+    pub(super) message: &'static Type,
+}
+
+impl Queue {
+    /// `None` if the value is no receiver, or if its messages are empty.
+    pub(super) fn of(types: &mut Types, receiver: &'static Type) -> Option<Self> {
+        let (pointer, channel) = types.behind(Some(receiver).filter(|it| it.path == RECEIVER)?, CHANNEL)?;
+        let [head, position] = ["head", "index"].map(|it| types.field(channel, &["rx_fields", it]));
+        let (_, block) = types.behind(head?.1, "tokio::sync::mpsc::block::Block")?;
+        let [start, next, filled, slots] =
+            ["start_index", "next", "ready_slots", "values"].map(|it| types.field(block, &[it]));
+        let parameters = types.entries.get(receiver.id)?.below(1, &[gimli::DW_TAG_template_type_parameter]);
+        let message = types.get(parameters.first()?.reference(gimli::DW_AT_type)?);
+        Some(Self {
+            head: Route(pointer, head?.0),
+            position: Route(pointer, position?.0),
+            start: start?.0,
+            next: next?.0,
+            filled: filled?.0,
+            slots: slots?.0,
+            slots_in_block: slots?.1.size.checked_div(message.size).filter(|count| *count <= 64)?,
+            message,
+        })
+    }
+}
+
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
     let (pointer, part) = types.behind(of, path)?;
     let (offset, field) = types.field(part, fields)?;
@@ -175,7 +214,7 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
         "h2::proto::streams::streams::Streams" => return route(types, of, MULTIPLEXER, &[]).map(Meaning::Multiplexer),
         "tokio::sync::oneshot::Sender" => ONESHOT,
         RECEIVER => {
-            let mut count = |fields| route(types, of, "tokio::sync::mpsc::chan::Chan", fields);
+            let mut count = |fields| route(types, of, CHANNEL, fields);
             let (sent, received) = (count(&["tx", "tail_position"])?, count(&["rx_fields", "index"])?);
             let senders = count(&["tx_count"])?;
             return Some(Meaning::Receiver { capacity: route(types, of, SEMAPHORE, &[]), sent, received, senders });

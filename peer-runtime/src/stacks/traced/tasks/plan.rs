@@ -7,7 +7,7 @@ use addr2line::gimli;
 
 use super::awaits::{self, FIRST_AWAIT};
 use super::entries::Id;
-use super::library::{self, Meaning};
+use super::library::{self, Meaning, Queue};
 use super::types::{Type, Types};
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::WaitKind;
@@ -58,6 +58,8 @@ pub(super) enum Step {
     Handler,
     /// A value of a library that carries requests over a connection.
     Carrier(&'static Plan),
+    /// The receiver of a channel, and the plan for a message.
+    Messages(Queue, &'static Plan),
 }
 
 pub(super) struct Plans {
@@ -134,6 +136,8 @@ impl Plans {
         let awaited = is_awaited.then(|| library::awaited(&mut self.types, of)).flatten();
         if let Some(meaning) = awaited.or_else(|| library::owned(&mut self.types, of)) {
             steps.push((at, Step::Known(meaning, self.name(of))));
+            let queue = Queue::of(&mut self.types, of).filter(|_| !is_awaited);
+            steps.extend(queue.map(|queue| (at, Step::Messages(queue, self.of(queue.message.id, Role::Owned)))));
         } else if library::is_followed(of) {
             steps.extend(self.pointer(of, role).map(|step| (at, step)));
         } else if let Some(tag) = of.tag {

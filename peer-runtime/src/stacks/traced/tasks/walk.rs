@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::library::{Meaning, Route};
+use super::library::{Meaning, Queue, Route};
 use super::plan::{Plan, Plans, Step};
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
@@ -13,6 +13,9 @@ use crate::stacks::traced::memory::Reader;
 const VALUES: u32 = 4000;
 const DEPTH: u32 = 200;
 const ELEMENTS: u64 = 64;
+/// The most blocks of messages that are read of one channel, and the most values in them.
+const BLOCKS: usize = 8;
+const QUEUED_VALUES: u32 = 1000;
 
 /// The frames that tasks share, by the addresses of their parts.
 pub(super) type Interned = BTreeMap<Vec<usize>, Arc<[StackFrame]>>;
@@ -93,6 +96,19 @@ impl<'a> Walk<'a> {
             Step::Purpose(kind, name) => around.purpose = around.purpose.or(Some((*kind, name))),
             Step::Handler => around.is_handler = true,
             Step::Carrier(plan) => self.carrier(plan, at, *around),
+            Step::Messages(queue, plan) => {
+                // A long queue must not use up the budget of its task.
+                let (holds, left) = (self.holds.len(), self.left);
+                self.left = QUEUED_VALUES.min(left / 4);
+                let budget = self.left;
+                self.messages(queue, plan, at, *around);
+                self.left += left - budget;
+                let queued = self.holds.split_off(holds).into_iter().filter_map(|held| match held {
+                    Holding::Sure(Resource::Memory(address)) => Some(Holding::Queued(address)),
+                    _ => None,
+                });
+                self.holds.extend(queued);
+            }
             Step::Known(meaning, name) => self.known(*meaning, name, at, around)?,
             Step::Enum((offset, size), variants) => {
                 let tag = self.memory.number(at.wrapping_add(*offset), *size)?;
@@ -134,6 +150,20 @@ impl<'a> Walk<'a> {
             _ => Vec::new(),
         };
         self.found.push(Actor { waits, holds, ..Actor::default() });
+    }
+
+    fn messages(&mut self, queue: &Queue, plan: &'static Plan, receiver: u64, around: Around) -> Option<()> {
+        let (mut block, position) = (self.word(receiver, queue.head)?, self.word(receiver, queue.position)?);
+        for _ in 0..BLOCKS {
+            let [start, filled, next] =
+                [queue.start, queue.filled, queue.next].map(|offset| self.memory.word(block.wrapping_add(offset)));
+            let (start, filled) = (start?, filled?);
+            for slot in (position.saturating_sub(start)..queue.slots_in_block).filter(|slot| filled >> slot & 1 == 1) {
+                self.value(plan, block.wrapping_add(queue.slots + slot * queue.message.size), around);
+            }
+            block = next.filter(|next| *next != 0)?;
+        }
+        Some(())
     }
 
     fn follow(&mut self, plan: &'static Plan, pointer: u64, around: Around) -> Option<()> {

@@ -11,7 +11,7 @@ use servers::queue_server::{Queue, QueueServer};
 use servers::{DEPOT_PORTS, arguments, bug, work};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, watch};
+use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, oneshot, watch};
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
@@ -73,6 +73,7 @@ async fn run(request: &str, protocol: Protocol) -> Result {
         ("watch", _) => drop(KEYS.subscribe().wait_for(|key| key == "color").await), // <- long_poll
         ("put", _) => KEYS.send_modify(|_| {}),
         ("report", _) => report().await?,
+        ("reserve", route) => reserve(route.to_owned()).await?,
         ("audit", _) => audit().await,
         ("replicate", _) => drop(tokio::spawn(async { replicate() }).await),
         ("catch_up", _) => drop(tokio::spawn(catch_up())),
@@ -110,6 +111,37 @@ async fn report() -> Result {
     let _rows = POOL.acquire().await?;
     work(1000).await;
     let _totals = POOL.acquire().await?; // <- second_permit
+    Ok(())
+}
+
+/// Asks the clerk, an actor that starts with the first request.
+async fn reserve(route: String) -> Result {
+    static CLERK: LazyLock<mpsc::Sender<Order>> = LazyLock::new(|| {
+        let (clerk, orders) = mpsc::channel(8);
+        tokio::spawn(take_orders(orders));
+        clerk
+    });
+    let (done, reply) = oneshot::channel();
+    // Earlier orders have used up the first block of the channel.
+    for _ in 0..40 * usize::from(!route.is_empty()) {
+        CLERK.send(Order::Count).await?;
+    }
+    CLERK.send(Order::Reserve { route, done }).await?;
+    Ok(reply.await?) // <- asks_clerk
+}
+
+enum Order {
+    Count,
+    Reserve { route: String, done: oneshot::Sender<()> },
+}
+
+async fn take_orders(mut orders: mpsc::Receiver<Order>) -> Result {
+    while let Some(order) = orders.recv().await {
+        if let Order::Reserve { route, done } = order {
+            ask(&route, "reserve", Protocol::Lines).await?; // <- clerk_asks_next
+            done.send(()).map_err(|()| "the client is gone")?;
+        }
+    }
     Ok(())
 }
 

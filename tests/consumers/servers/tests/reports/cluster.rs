@@ -96,6 +96,21 @@ case!(a_dropped_guard_holds_nothing, hangs("", LINES, "audit"), |report: Report|
     assert!(!report.0.contains("deadlock"));
 });
 
+case!(actors_ask_each_other, hangs("", LINES, "reserve-01"), |report: Report| {
+    report.blames("has a deadlock with", "asks_clerk");
+    report.blames("has a deadlock with", "clerk_asks_next");
+});
+
+async fn polls_beside_a_subscription() -> peer::Result {
+    let _subscription = Depot::start("").await?.open(1, "watch")?;
+    Ok(eventually(Duration::from_secs(1), || async { Err::<(), _>("not yet") }).await?)
+}
+
+case!(a_subscription_is_no_path_of_eventually, polls_beside_a_subscription(), |report: Report| {
+    assert!(!report.first_block().contains("a request to"));
+    report.says("perhaps unrelated: a request to");
+});
+
 async fn polls_after_panics() -> peer::Result {
     let depot = Depot::start("follower_panics").await?;
     depot.ask(1, HTTP, "replicate", PATIENT).await?;
