@@ -125,10 +125,13 @@ impl Snapshot {
         self.last_err.as_ref()?.decode()
     }
 
-    /// Whether it is the peer `name`, and its process of the time `at` has crashed.
-    pub(crate) fn crashed_after(&self, name: &str, at: Instant) -> bool {
-        &*self.peer.identity.name == name
-            && if at < self.peer.identity.since { self.peer.history.crashed_after(at) } else { self.peer.has_crashed() }
+    /// Whether it is the peer `name`, and its process of the time `at` has crashed by the time `until`.
+    pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
+        let has_crashed = || match at < self.peer.identity.since {
+            true => self.peer.history.crashed_after(at),
+            false => self.peer.has_crashed() && self.peer.life.unexpected.get().is_some_and(|exit| exit.at <= until),
+        };
+        &*self.peer.identity.name == name && has_crashed()
     }
 
     pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {

@@ -42,6 +42,13 @@ fn serve_once(listener: &TcpListener, end: &str) {
             panic!("no leader");
         }
         "panic" => panic!("no leader"),
+        "late" => {
+            // The process ends only when a second client has come.
+            drop(std::thread::spawn(|| panic!("no leader")).join());
+            drop(client);
+            let _second = listener.accept();
+            std::process::exit(101);
+        }
         _ => kill_yourself(),
     }
 }
@@ -95,6 +102,21 @@ async fn driven_request_to_a_program() -> peer::Result {
 #[ignore = "fails; run by `the_exit_reason_comes_before_a_broken_link`"]
 async fn driven_request_to_a_linked_program() -> peer::Result {
     request(program(PeerDown::Crash).await?).await
+}
+
+#[peer_test]
+#[ignore = "fails; run by `a_panic_heads_the_report_if_its_process_ends_after_the_failure`"]
+async fn driven_request_before_the_exit() -> peer::Result {
+    let port = program(PeerDown::Stop).await?;
+    let result = request(port).await;
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port))?.read_to_end(&mut Vec::new())?;
+    result
+}
+
+#[test]
+fn a_panic_heads_the_report_if_its_process_ends_after_the_failure() {
+    let text = run(driven!("driven_request_before_the_exit").env("PEER_TEST_END", "late")).failed().text();
+    says(&text, &["no leader\n", "s later, peer test `scope::causes::driven_request_before_the_exit`"]);
 }
 
 /// Starts a server that is not a node, and returns its port.

@@ -118,7 +118,8 @@ impl Failure<'_> {
                 return None;
             }
             let next = printed[at + 1..].iter().find(|next| next.node == panic.node);
-            let has_crashed = |peer: &&Snapshot| peer.crashed_after(&panic.node, panic.at);
+            // A panic closes connections, so the test may fail before the process has ended.
+            let has_crashed = |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
             let is_past = |peer: &Snapshot| {
                 peer.process().is_some()
                     || !symptom.nodes.contains(&node) && !exits.iter().any(|exit| exit.node == node)

@@ -1,5 +1,7 @@
 //! The lines that qualify a pass: crashes that did not fail it, and whatever tested nothing.
 
+use std::time::Instant;
+
 use crate::api::options::Crashes;
 use crate::api::verdict::Verdict;
 use crate::harness::event::{EventSink, Note};
@@ -28,7 +30,7 @@ pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
 /// The lines about the panics that no crash has followed, and that no caller received.
 pub(crate) fn of_panics(scope: &Scope, peers: &Peers) -> Vec<String> {
     let mut panics = scope.unknown_panics();
-    panics.retain(|panic| !peers.own.iter().any(|peer| peer.crashed_after(&panic.node, panic.at)));
+    panics.retain(|panic| !peers.own.iter().any(|peer| peer.crashed_between(&panic.node, panic.at, Instant::now())));
     panics.iter().take(PANICS).map(ToString::to_string).collect()
 }
 

@@ -38,7 +38,7 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         End::Unread(node) => write!(text, "\n  {node} has not read what was sent on the connection"),
         End::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
         End::NoPermit => {
-            write!(text, "\n  no task was found with a permit: they are leaked, forgotten, or in a collection")
+            write!(text, "\n  no thread or task was found that holds a permit")
         }
         End::AnyOf(parties) => {
             text.push_str("\n  the holder of the lock is unknown; these refer to it, in no order:");
