@@ -16,25 +16,40 @@ const KEYWORDS: [&str; 6] = ["if", "while", "match", "return", "break", "in"];
 /// Returns the body with each such call wrapped.
 pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
     // Most tests print nothing, and the search is much faster than the walk.
-    let prints = body.to_string().contains("print") && !source_file().is_some_and(|source| has_own_macro(&source));
+    let prints = body.to_string().contains("print") && !source_file().is_some_and(has_own_macro);
     prints.then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
 }
 
-fn source_file() -> Option<String> {
+fn source_file() -> Option<TokenStream> {
     let path = proc_macro::is_available().then(|| proc_macro::Span::call_site().local_file())??;
-    std::fs::read_to_string(path).ok()
+    std::fs::read_to_string(path).ok()?.parse().ok()
 }
 
 /// Whether a file defines or imports another macro under one of the names. That macro may expect other arguments.
-fn has_own_macro(source: &str) -> bool {
-    let has_name = |text: &str| {
-        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| MACROS.iter().any(|(name, _)| word == *name))
+fn has_own_macro(file: TokenStream) -> bool {
+    let mut all = Vec::new();
+    add_words(file, &mut all);
+    let is_name = |word: &String| MACROS.iter().any(|(name, _)| word == name);
+    let imports = |item: &[String]| {
+        let paths = item.iter().rposition(|word| word == "use").map_or(&[][..], |at| &item[at..]);
+        let is_of_std = paths.iter().skip(1).find(|word| *word != ":").is_some_and(|first| first == "std");
+        (1..paths.len()).any(|at| {
+            let is_last = paths.get(at + 1).is_none_or(|next| next == ",");
+            is_name(&paths[at]) && is_last && (!is_of_std || paths[at - 1] == "as")
+        })
     };
-    let code = source.lines().filter_map(|line| line.split("//").next()).collect::<Vec<_>>().join(" ");
-    let mut defined = code.split("macro_rules!").skip(1).filter_map(|rest| rest.split(['{', '(', '[']).next());
-    let mut imported = code.split(';').filter_map(|item| Some(item.rsplit_once("use ")?.1.trim_start_matches("::")));
-    defined.any(has_name)
-        || imported.any(|paths| !paths.starts_with("std::") && !paths.contains('!') && has_name(paths))
+    all.windows(3).any(|words| words[0] == "macro_rules" && is_name(&words[2]))
+        || all.split(|it| it == ";").any(imports)
+}
+
+/// Adds all tokens, without their delimiters.
+fn add_words(tokens: TokenStream, all: &mut Vec<String>) {
+    for token in tokens {
+        match token {
+            TokenTree::Group(group) => add_words(group.stream(), all),
+            token => all.push(token.to_string()),
+        }
+    }
 }
 
 /// `None` if nothing changes, so that groups keep their exact spans.
@@ -109,19 +124,11 @@ mod tests {
 
     #[test]
     fn a_file_may_have_its_own_macro() {
-        for source in
-            ["macro_rules! println { ($a:expr) => {} }", "use log::{\n    info as eprint,\n};", "use a::print;"]
-        {
-            assert!(has_own_macro(source), "{source}");
-        }
-        for source in [
-            "macro_rules! say { () => { println!() } }",
-            "use std::println as info; use a::printer;",
-            "// use a::println;",
-            "f(\"in use \", println!());",
-        ] {
-            assert!(!has_own_macro(source), "{source}");
-        }
+        let has = |source: &str| has_own_macro(source.parse().unwrap());
+        assert!(has("macro_rules! println { ($a:expr) => {} }") && has("use log::{info as eprint, warn};"));
+        assert!(has("fn f() { use a::print; }") && has("use std::format as println;"));
+        assert!(!has("macro_rules! say { () => { println!() } }") && !has("use std::{println, print as info};"));
+        assert!(!has("use crate::print::table; // use a::println;") && !has("let s = \"we use print\";"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use super::current;
 use super::lane::Attempts;
 use crate::api::look::Look;
 use crate::diag::error::{Error, ErrorKind};
+use crate::diag::foreign::client_errors;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, display};
 
@@ -17,6 +18,9 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(1);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of an attempt that the deadline has ended.
+/// An attempt that takes less time has not waited for a request that hangs.
+const QUICK: Duration = Duration::from_millis(150);
+
 const UNFINISHED: &str = "it did not finish";
 
 /// Calls `look` until it returns `true`, `Some` or `Ok`, at most for `limit`, which can be
@@ -72,7 +76,11 @@ where
 {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let (deadline, call) = (Deadline::of_user(limit), CALLS.fetch_add(1, Ordering::Relaxed));
-    let (mut pause, mut looks) = (FIRST_INTERVAL, 0_u32);
+    let (mut pause, mut looks, mut was_quick) = (FIRST_INTERVAL, 0_u32, false);
+    let give_up = |looks, last: &str, was_quick| {
+        current::test().filter(|_| was_quick).inspect(|test| test.lane().stop_polling());
+        Err(expired(limit, looks, last, at))
+    };
     loop {
         looks += 1;
         let begun = Instant::now();
@@ -83,7 +91,7 @@ where
         };
         let Some(seen) = io_thread::within(deadline, look()).await else {
             record(Some(UNFINISHED));
-            return Err(expired(limit, looks, UNFINISHED, at));
+            return give_up(looks, UNFINISHED, was_quick && begun.elapsed() < QUICK);
         };
         let last = match seen.found() {
             Ok(found) => {
@@ -93,8 +101,9 @@ where
             Err(text) => text,
         };
         record(Some(&last));
+        was_quick = begun.elapsed() < QUICK;
         if deadline.left() <= pause {
-            return Err(expired(limit, looks, &last, at));
+            return give_up(looks, &last, was_quick && !client_errors::mentions_timeout(&last));
         }
         io_thread::within(Deadline::after(pause), std::future::pending::<()>()).await;
         pause = (pause * 2).min(LONGEST_INTERVAL);

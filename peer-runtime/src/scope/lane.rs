@@ -52,6 +52,7 @@ pub(crate) struct Attempts {
 pub(crate) struct Lane {
     output: Mutex<Output>,
     attempts: Mutex<VecDeque<Attempts>>,
+    polled_until: Mutex<Option<Instant>>,
 }
 
 struct Output {
@@ -99,9 +100,14 @@ impl Lane {
         all.push_back(attempt);
     }
 
-    /// The attempts of `eventually` that have ended last.
-    pub(crate) fn last_attempts(&self) -> Option<Attempts> {
-        self.attempts.lock().iter().max_by_key(|series| series.ended).cloned()
+    /// Notes that a call of `eventually` has given up, although its last attempts waited for nothing.
+    pub(super) fn stop_polling(&self) {
+        *self.polled_until.lock() = Some(Instant::now());
+    }
+
+    /// When that happened last.
+    pub(crate) fn polled_until(&self) -> Option<Instant> {
+        *self.polled_until.lock()
     }
 
     /// The lines, oldest first, and then the attempts.

@@ -14,9 +14,7 @@ pub(crate) enum Use {
 
 /// What these lines do with the variable `name`. They count from 1.
 pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Use {
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let code = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
-    let code = code.filter_map(|(_, line)| line.split("//").next()).collect::<Vec<_>>().join("\n");
+    let code = code(source, &lines).collect::<Vec<_>>().join("\n");
     let closure = ["move |", "move {"].iter().filter_map(|start| code.find(start)).min();
     let uses = code.match_indices(name).map(|(at, _)| {
         let (before, after) = (&code[..at], &code[at + name.len()..]);
@@ -36,24 +34,46 @@ pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Us
     uses.max().unwrap_or(Use::Kept)
 }
 
-/// Whether the variable `name` is dropped on every way to the last of these lines: a statement drops it in a block around that
-/// line, and no later one declares it again. The indentation shows the blocks.
+/// Whether these lines of a function hand the variable `name` to other code. They begin with its signature, or its `async`.
+pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
+    let code = code(source, &lines).collect::<Vec<_>>().join("\n");
+    let body = code.split_once('{').map_or("", |(_, body)| body);
+    // The left side of a `let` declares it.
+    let used = body.lines().map(|line| match line.split_once('=') {
+        Some((left, right)) if left.split_whitespace().any(|word| word == "let") => right,
+        _ => line,
+    });
+    use_of(&used.collect::<Vec<_>>().join("\n"), name, 1..=u64::MAX) == Use::Moved
+}
+
+/// Whether the variable `name` is dropped on every way to the statement in the last of these lines: a statement drops it in a
+/// block around that one, and nothing in between names it. The indentation shows the blocks.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
-    let code = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
-    let code: Vec<&str> = code.filter_map(|(_, line)| line.split("//").next()).map(str::trim_end).collect();
-    let (statement, mut outermost) = (format!("drop({name});"), usize::MAX);
-    for line in code.iter().rev().filter(|line| !line.is_empty()) {
+    let code: Vec<&str> = code(source, &lines).map(str::trim_end).filter(|line| !line.is_empty()).collect();
+    let (statement, mut outermost, mut is_last_statement) = (format!("drop({name});"), usize::MAX, true);
+    for (at, line) in code.iter().rev().enumerate() {
         let text = line.trim_start();
         outermost = outermost.min(line.len() - text.len());
+        is_last_statement &= at == 0 || !text.ends_with([';', '{', '}']);
         if text.rsplit("::").next() == Some(&statement) && line.len() - text.len() == outermost {
             return true;
         }
-        let assigned = text.split_once('=').map_or("", |(left, _)| left);
-        if assigned.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name) {
+        // The last statement may assign it again, but has not finished.
+        if !is_last_statement && text.split(|c| !is_word(c)).any(|word| word == name) {
             return false;
         }
     }
     false
+}
+
+/// These lines, without their comments.
+fn code<'a>(source: &'a str, lines: &RangeInclusive<u64>) -> impl Iterator<Item = &'a str> {
+    let wanted = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
+    wanted.filter_map(|(_, line)| line.split("//").next())
+}
+
+fn is_word(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
 }
 
 #[cfg(test)]
@@ -65,10 +85,19 @@ mod tests {
         let dropped = |code: &str| is_dropped(&format!("let rows = take();\n{code}"), "rows", 1..=9);
         assert!(dropped("drop(rows); // done\n\nsend().await;"));
         assert!(dropped("std::mem::drop(rows);\nif late {\n    send().await;"));
+        assert!(dropped("drop(rows);\nlet rows = table\n    .lock()\n    .await;"));
+        assert!(!dropped("drop(rows);\nmatch late {\n    _ => rows = take(),\n}\nsend().await;"));
         assert!(!dropped("if late {\n    drop(rows);\n    return;\n}\nsend().await;"));
         assert!(!dropped("if late {\n    drop(rows);\n} else {\n    send().await;"));
         assert!(!dropped("drop(rows);\nrows = take();\nsend().await;"));
         assert!(!dropped("drop(all_rows);\nsend().await;"));
+    }
+
+    #[test]
+    fn a_declaration_is_no_move() {
+        let moved = |body: &str| is_moved(&format!("async fn run(\n    mut jobs: Jobs,\n) {{\n{body}"), "jobs", 1..=9);
+        assert!(!moved("while let Some(job) = jobs.recv().await {") && !moved("let (_, jobs) = channel(1);"));
+        assert!(moved("let jobs = Arc::new(jobs);") && moved("spawn(work(jobs));"));
     }
 
     #[test]

@@ -13,12 +13,11 @@ use crate::diag::foreign::{last_words, places};
 use crate::diag::location::Location;
 use crate::diag::reason::Reason;
 use crate::origin::Snapshot;
-use crate::scope::lane::Attempts;
 use crate::scope::{Line, PrintedPanic, Scope, UnlinkedExit};
 use crate::stacks::hang::{Chain, Hang};
 
-/// An attempt of `eventually` that takes less time, with its pause, has waited for no request.
-const QUICK: Duration = Duration::from_millis(250);
+/// A failure within this time after an error of `eventually` is that error.
+const AT_ONCE: Duration = Duration::from_millis(250);
 
 /// A failed attempt.
 pub(super) struct Failure<'a> {
@@ -70,7 +69,7 @@ impl Failure<'_> {
         names.sort_by_key(|name| error.and_then(Error::node).is_none_or(|node| node.split('@').next() != Some(name)));
         Symptom {
             has_waited: self.problem.is_timeout(),
-            is_polling: self.scope.lane().last_attempts().is_some_and(|last| is_polling(&last, self.at)),
+            is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
             is_barrier: error.is_some_and(Error::is_barrier),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: error.is_some_and(is_of_node) || is_rank_panic && !self.problem.is_timeout(),
@@ -160,13 +159,6 @@ impl Failure<'_> {
         };
         self.peers.running().into_iter().map(call).collect()
     }
-}
-
-/// Whether these attempts of `eventually` failed quickly, and until the test did.
-fn is_polling(Attempts { first, last, begun, ended, failure, .. }: &Attempts, failed_at: Instant) -> bool {
-    failure.as_ref().is_some_and(|why| !client_errors::mentions_timeout(why))
-        && (*ended - *begun) / (last - first + 1) < QUICK
-        && failed_at < *ended + QUICK
 }
 
 /// Whether it only says that another panic cannot unwind.

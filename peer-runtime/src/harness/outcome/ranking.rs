@@ -30,7 +30,11 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let Evidence { symptom, hang, .. } = evidence;
     let (mut proofs, mut paths) = (proofs(evidence), paths(evidence));
     let finished = evidence.exits.iter().find(|exit| exit.relation == Relation::Linked && !exit.is_crash);
-    let has_request = symptom.has_waited && paths.iter().any(|path| !matches!(path, Finding::Test(_)));
+    let is_awaited = |path: &Finding| match path {
+        Finding::Request(_) => !symptom.is_polling,
+        path => !matches!(path, Finding::Test(_)),
+    };
+    let has_request = symptom.has_waited && paths.iter().any(is_awaited);
     if proofs.is_empty() && !has_request && evidence.returned.is_none() {
         // A tool may just have finished its work, so it comes last.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
@@ -48,8 +52,7 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
     asides.retain(|aside| !has_crash || aside.finding.before().is_some());
-    unrelated.retain(|request| proofs.is_empty() && !request.parties().is_empty());
-    asides.extend(counted(unrelated).into_iter().take(LISTED));
+    asides.extend(counted(unrelated).into_iter().take(if proofs.is_empty() { LISTED } else { 0 }));
     let shown: Vec<&Finding> = proofs.iter().chain(&asides).map(|it| &it.finding).chain(&paths).collect();
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));

@@ -83,6 +83,7 @@ impl Clients<'_> {
             })
             .collect();
         let is_open = |seen: &Seen| seen.at == self.read_at;
+        // A busy test always has requests under way.
         let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
         seen.sort_by_key(|(.., seen)| (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at)));
         let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
@@ -91,15 +92,10 @@ impl Clients<'_> {
             let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
             let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
             let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
-            let unanswered = Unanswered { node, port: own.remote.port(), waited: Some(waited), followed };
-            is_sure.then_some((unanswered, is_open(&seen) && is_young(&seen)))
+            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })
         });
-        let mut of_test: Vec<_> = of_test.collect();
-        // A busy test always has requests under way.
-        if of_test.iter().any(|(_, is_under_way)| !is_under_way) {
-            of_test.retain(|(_, is_under_way)| !is_under_way);
-        }
-        if of_test.is_empty() { self.neglected(chains) } else { of_test.into_iter().map(|(it, _)| it).collect() }
+        let of_test: Vec<_> = of_test.collect();
+        if of_test.is_empty() { self.neglected(chains) } else { of_test }
     }
 
     fn neglected(self, chains: &Chains<'_>) -> Vec<Unanswered> {

@@ -101,6 +101,8 @@ fn a_test_that_polls_waits_for_no_request() {
     let mut evidence = time_out(long_poll());
     evidence.symptom.is_polling = true;
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
+    evidence.exits = vec![Exit { is_crash: false, ..crash("tool", 80) }];
+    assert_eq!(head(&evidence), Some((Class::Proof, 80)));
 }
 
 #[test]

@@ -165,7 +165,7 @@ fn a_request_that_the_test_has_given_up_comes_first() {
     let clients = Clients { connections: &connections, framings: &[Framing::Plain], failed_at, read_at };
     let nodes = [NodeState { id: &ids[0], actors: &actors, sockets: &sockets }];
     let hang = Findings::of(&nodes, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang;
-    assert_eq!(hang.requests.iter().flat_map(|it| lines(&it.chain.parties)).collect::<Vec<_>>(), [2, 3, 1]);
+    assert_eq!(hang.requests.iter().flat_map(|it| lines(&it.chain.parties)).collect::<Vec<_>>(), [2, 3, 1, 4]);
 }
 
 #[test]

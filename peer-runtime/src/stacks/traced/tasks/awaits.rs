@@ -1,6 +1,7 @@
 //! The frame of an async function that waits: its name, and the line of its `await`.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use super::types::{Type, Types};
@@ -53,12 +54,26 @@ pub(super) fn frame(
     Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
 }
 
-/// The variables that a function of the user has dropped before it waits in this frame. The future keeps their bytes.
-pub(super) fn dropped(future: &Type, locals: &Type, frame: &StackFrame) -> Option<Vec<&'static str>> {
-    let ((file, start), end) = (future.members[0].declared.as_ref()?, Location::parse(frame.location.as_ref()?)?);
-    let source = fs::read_to_string(file).ok().filter(|_| file.ends_with(&end.file))?;
-    let names = locals.members.iter().map(|local| local.name);
-    Some(names.filter(|name| source_code::is_dropped(&source, name, *start..=end.line.into())).collect())
+/// The source code of a function of the user, up to where it waits. A future keeps the bytes of variables that are gone.
+pub(super) struct Code {
+    source: String,
+    lines: RangeInclusive<u64>,
+}
+
+impl Code {
+    pub(super) fn of(future: &Type, frame: &StackFrame) -> Option<Self> {
+        let ((file, start), end) = (future.members[0].declared.as_ref()?, Location::parse(frame.location.as_ref()?)?);
+        let source = fs::read_to_string(file).ok().filter(|_| file.ends_with(&end.file))?;
+        Some(Self { source, lines: *start..=end.line.into() })
+    }
+
+    pub(super) fn drops(&self, variable: &str) -> bool {
+        source_code::is_dropped(&self.source, variable, self.lines.clone())
+    }
+
+    pub(super) fn moves(&self, variable: &str) -> bool {
+        source_code::is_moved(&self.source, variable, self.lines.clone())
+    }
 }
 
 #[cfg(test)]

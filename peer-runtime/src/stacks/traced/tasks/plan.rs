@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use addr2line::gimli;
 
-use super::awaits::{self, FIRST_AWAIT};
+use super::awaits::{self, Code, FIRST_AWAIT};
 use super::entries::Id;
 use super::library::{self, Meaning, Queue};
 use super::types::{Type, Types};
@@ -20,6 +20,8 @@ const DEPTH: u32 = 64;
 pub(super) enum Role {
     Awaited,
     Owned,
+    /// Like `Owned`, but other code may have the value by now.
+    Moved,
     /// The fields of a carrier.
     Carried,
     /// An async function in this state.
@@ -110,17 +112,24 @@ impl Plans {
         if let Some(kind) = library::of_function(&future.path) {
             steps.push((0, Step::Purpose(kind, self.name(future))));
         } else {
-            let (frame, mut dropped) = (awaits::frame(&mut self.types, future, state, self.root), Vec::new());
+            let (frame, mut code) = (awaits::frame(&mut self.types, future, state, self.root), None);
             if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_of_user()) {
-                dropped = awaits::dropped(future, locals, &frame).unwrap_or_default();
+                code = Code::of(future, &frame);
                 let callee = by_macro.map(|name| &*name.leak()).or_else(|| Some(self.name(awaited?.1)));
                 steps.push((0, Step::Function(frame, callee.unwrap_or_default())));
             }
-            for local in
-                locals.members.iter().filter(|local| local.name != "__awaitee" && !dropped.contains(&local.name))
-            {
+            let captured = &self.types.get(future.members[0].of).members;
+            for local in locals.members.iter().filter(|local| local.name != "__awaitee") {
+                let is_shadowed = locals.members.iter().filter(|it| it.name == local.name).count() > 1;
+                if !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name)) {
+                    continue;
+                }
+                // An async function first moves its arguments into other variables.
+                let is_argument =
+                    future.name.starts_with("{async_fn") && captured.iter().any(|it| it.offset == local.offset);
+                let is_kept = !is_argument && code.as_ref().is_some_and(|code| !code.moves(local.name));
                 let of = self.types.get(local.of);
-                self.add((local.offset, of), Role::Owned, DEPTH, steps);
+                self.add((local.offset, of), if is_kept { Role::Owned } else { Role::Moved }, DEPTH, steps);
             }
         }
         if let Some(awaited) = awaited {
@@ -136,7 +145,7 @@ impl Plans {
         let awaited = is_awaited.then(|| library::awaited(&mut self.types, of)).flatten();
         if let Some(meaning) = awaited.or_else(|| library::owned(&mut self.types, of)) {
             steps.push((at, Step::Known(meaning, self.name(of))));
-            let queue = Queue::of(&mut self.types, of).filter(|_| !is_awaited);
+            let queue = Queue::of(&mut self.types, of).filter(|_| role == Role::Owned);
             steps.extend(queue.map(|queue| (at, Step::Messages(queue, self.of(queue.message.id, Role::Owned)))));
         } else if library::is_followed(of) {
             steps.extend(self.pointer(of, role).map(|step| (at, step)));

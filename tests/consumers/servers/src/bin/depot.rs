@@ -2,7 +2,7 @@
 //! code. A request names an operation, and a route such as `10`: the nodes that a transfer visits next.
 
 use std::io::{BufRead, Write};
-use std::sync::{LazyLock, RwLock, mpsc as std_mpsc};
+use std::sync::{Arc, LazyLock, RwLock, mpsc as std_mpsc};
 use std::thread;
 
 use axum::extract::Path;
@@ -74,6 +74,7 @@ async fn run(request: &str, protocol: Protocol) -> Result {
         ("put", _) => KEYS.send_modify(|_| {}),
         ("report", _) => report().await?,
         ("reserve", route) => reserve(route.to_owned()).await?,
+        ("index", _) => index(mpsc::channel(2)).await?,
         ("audit", _) => audit().await,
         ("replicate", _) => drop(tokio::spawn(async { replicate() }).await),
         ("catch_up", _) => drop(tokio::spawn(catch_up())),
@@ -143,6 +144,20 @@ async fn take_orders(mut orders: mpsc::Receiver<Order>) -> Result {
         }
     }
     Ok(())
+}
+
+/// Starts a slow worker of a pool that shares its receiver, and waits for the second job.
+async fn index(queue: (mpsc::Sender<Order>, mpsc::Receiver<Order>)) -> Result {
+    let (pool, orders) = queue;
+    let (orders, (done, reply)) = (Arc::new(Mutex::new(orders)), oneshot::channel());
+    tokio::spawn(async move {
+        while orders.lock().await.recv().await.is_some() {
+            work(60_000).await;
+        }
+    });
+    pool.send(Order::Count).await?;
+    pool.send(Order::Reserve { route: String::new(), done }).await?;
+    Ok(reply.await?) // <- asks_pool
 }
 
 /// Reads the ledger twice. In between, a client takes a lease on it, whose guard lies in a list.

@@ -101,6 +101,11 @@ case!(actors_ask_each_other, hangs("", LINES, "reserve-01"), |report: Report| {
     report.blames("has a deadlock with", "clerk_asks_next");
 });
 
+case!(a_receiver_that_was_moved_has_no_messages, hangs("", LINES, "index"), |report: Report| {
+    report.follows("waits for a reply", "asks_pool");
+    assert!(!report.0.contains("deadlock"));
+});
+
 async fn polls_beside_a_subscription() -> peer::Result {
     let _subscription = Depot::start("").await?.open(1, "watch")?;
     Ok(eventually(Duration::from_secs(1), || async { Err::<(), _>("not yet") }).await?)
