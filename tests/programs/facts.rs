@@ -166,6 +166,7 @@ fn equal_errors_of_several_servers_are_one_line() {
     };
     says(line, &["` and 1 more node logged ", ": Error condition on socket for SYNC: Connection refused"]);
     assert_eq!(summary["nodes"][0]["errors"], json!([]));
+    assert_eq!(summary["nodes"][0]["not_rust"], true);
 }
 
 #[derive(Debug, Serialize, Deserialize)]

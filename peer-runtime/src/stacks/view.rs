@@ -11,6 +11,9 @@ pub(crate) struct NodeStacks {
     pub(crate) node: String,
     /// Suspects first.
     pub(crate) stacks: Vec<Stack>,
+    /// Otherwise nothing is known about what its threads do.
+    #[cfg_attr(not(feature = "harness"), expect(dead_code, reason = "only bundles show it"))]
+    pub(crate) is_rust: bool,
     /// What is missing, and why.
     pub(crate) notes: Vec<String>,
     /// Says how old its tasks are, if they were read from a copy.

@@ -116,8 +116,7 @@ function showNode(node) {
   for (const kind of ["thread", "task"]) {
     const idle = node.stacks.filter(stack => stack.kind === kind && !stack.evidence.length);
     if (!idle.length) continue;
-    // Without a frame of the user's code, such as in a program in another language, nothing says that they are idle.
-    const noun = node.stacks.some(stack => stack.frames.length) ? `idle ${kind}` : kind;
+    const noun = node.not_rust ? kind : `idle ${kind}`;
     const details = folded(card, counted(idle.reduce((sum, stack) => sum + stack.count, 0), noun));
     for (const stack of idle) showStack(details, stack);
   }

@@ -36,7 +36,7 @@ pub(super) fn line(StackFrame { function, location, .. }: &StackFrame) -> String
         + &location.as_ref().map(|location| format!("      at {location}\n")).unwrap_or_default()
 }
 
-pub(super) fn text(NodeStacks { node, stacks, notes, copied }: &NodeStacks) -> String {
+pub(super) fn text(NodeStacks { node, stacks, notes, copied, .. }: &NodeStacks) -> String {
     let mut text = format!("{node}\n");
     for Stack { kind, count, evidence, frames } in stacks {
         let which = if *count == 1 { format!("a {kind}") } else { format!("{count} {kind}s") };

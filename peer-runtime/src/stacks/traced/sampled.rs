@@ -88,6 +88,7 @@ impl Sampled {
             NodeStacks {
                 node: state.id.name.to_string(),
                 stacks: listing::stacks(node, state.actors, |actor| marks.get(&(at, actor)).map_or(&[], Vec::as_slice)),
+                is_rust: module::executable(&self.nodes[at].sample).is_some_and(|(module, _)| module.is_rust()),
                 notes: node.notes.iter().cloned().collect(),
                 copied,
             }

@@ -50,6 +50,7 @@ impl Summary<'_> {
                 .with("command_line", node.command_line.as_str())
                 .with_some("crash", node.crash.as_deref().map(plain))
                 .with_some("crash_details", Some(plain(&node.crash_details)).filter(|text| !text.is_empty()))
+                .with_some("not_rust", own.is_some_and(|own| !own.is_rust).then_some(true))
                 .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
                 .with(
                     "notes",

@@ -35,7 +35,7 @@ bugs! {
     logged_panic: Shop "price" => blames "attempt to divide by zero";
     read_then_write: Queue "reload" => blames "has a deadlock";
     leaked_permit: Queue "query" => follows "waits for a semaphore";
-    actor_asks_itself: Queue "schedule" => follows "the reply is due from";
+    actor_asks_itself: Queue "schedule" => blames "has a deadlock";
     panic_in_std: Queue "lease" => blames "overflow when adding duration";
     blocking_call: Queue "export" => blames "blocks its async runtime";
     abort_after_panic: Queue "checksum" => blames "SIGABRT";
