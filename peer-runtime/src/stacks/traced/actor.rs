@@ -27,7 +27,8 @@ pub(super) struct Actor {
     pub(super) is_handler: bool,
     /// Whether it is a thread that polls a task.
     pub(super) is_in_runtime: bool,
-    /// The code that was spawned. It is equal in all processes of one executable, and 0 for the threads of a runtime.
+    /// The code that was spawned. It is equal in all processes of one executable, and 0 for the threads of a runtime and
+    /// for remote functions.
     pub(super) spawned: u64,
     pub(super) progress: Progress,
 }

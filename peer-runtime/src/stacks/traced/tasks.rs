@@ -189,7 +189,7 @@ impl Tasks<'_> {
         for branch in branches.iter_mut().filter(|branch| !branch.frames.is_empty()) {
             // A `JoinHandle` waits for this address.
             branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
-            branch.spawned = task.spawned();
+            branch.spawned = if plans.is_call(plan) { 0 } else { task.spawned() };
         }
         // A task that yields is in a list of its worker, and its state does not say so.
         let yields =

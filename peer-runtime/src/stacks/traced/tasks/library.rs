@@ -30,6 +30,10 @@ const SOCKETS: [&str; 4] =
 /// What the streams of an HTTP/2 connection share.
 const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
 
+/// The future of a remote function lies in this value, and its task is an async block in this function.
+const ASYNC_CALL: &str = "peer_runtime::node::async_call::AsyncCall";
+pub(super) const START_CALL: &str = "peer_runtime::node::call::start::";
+
 /// The locks whose waiting threads sleep on a futex of their own.
 pub(in crate::stacks::traced) const PARKING_LOCKS: [&str; 2] = ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
 /// The channels for threads in which a sender can wait.
@@ -268,6 +272,7 @@ pub(super) fn is_followed(pointer: &Type) -> bool {
     let is_socket = SOCKETS.iter().any(|socket| shared.starts_with(socket));
     unique.iter().any(|start| pointer.name.starts_with(start))
         || is_socket
+        || shared.trim_start_matches("alloc::sync::Arc<").starts_with(ASYNC_CALL)
         || shared.starts_with("tokio::io::split::Inner<")
 }
 

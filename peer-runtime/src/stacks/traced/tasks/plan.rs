@@ -80,6 +80,11 @@ impl Plans {
         self.known.entry((of, role)).or_insert_with(|| Box::leak(Box::new(Plan { of, role, steps: OnceLock::new() })))
     }
 
+    /// Whether it is the plan of a task that runs a remote function.
+    pub(super) fn is_call(&mut self, task: &Plan) -> bool {
+        self.types.get(task.of).name.contains(library::START_CALL)
+    }
+
     /// The plan for the trait objects with a vtable, which is at this address of the file.
     pub(super) fn of_object(&mut self, vtable: u64) -> Option<&'static Plan> {
         if let Some(known) = self.objects.get(&vtable) {

@@ -52,6 +52,42 @@ async fn await_a_row() {
     tokio::sync::Notify::new().notified().await; // <- await_a_row
 }
 
+static COPIES: tokio::sync::Mutex<u64> = tokio::sync::Mutex::const_new(0);
+
+/// Stores a copy for whoever connects to the port that it returns.
+#[remote]
+async fn store_copies() -> peer::Result<u16> {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let port = listener.local_addr()?.port();
+    tokio::spawn(async move {
+        let (mut client, _) = listener.accept().await?;
+        *COPIES.lock().await += 1; // <- stores_a_copy
+        tokio::io::AsyncWriteExt::write_u8(&mut client, 0).await
+    });
+    Ok(port)
+}
+
+#[remote]
+async fn send_copy(port: u16) -> peer::Result<u8> {
+    let _copies = COPIES.lock().await;
+    peer::barrier("locked").parties(2).await?;
+    let mut other = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
+    Ok(tokio::io::AsyncReadExt::read_u8(&mut other).await?) // <- sends_a_copy
+}
+
+async fn copies_in_both_directions() -> peer::Result {
+    let [first, second, _idle] = [ct_peer!().await?, ct_peer!().await?, ct_peer!().await?];
+    let ports = [first.call(store_copies, ()).await?, second.call(store_copies, ()).await?];
+    let other = first.call(send_copy, (ports[1],)).timeout(PATIENT);
+    tokio::try_join!(second.call(send_copy, (ports[0],)).timeout(IMPATIENT), other)?;
+    Ok(())
+}
+
+case!(remote_functions_are_members_of_a_deadlock, copies_in_both_directions(), |report: Report| {
+    report.blames("has a deadlock with", "stores_a_copy");
+    report.blames("has a deadlock with", "sends_a_copy");
+});
+
 async fn call_beside_a_pool() -> peer::Result {
     let port = peer::free_port()?;
     ct_peer!({ program: env!("CARGO_BIN_EXE_shop"), args: [port], ready: Ready::Tcp(port) }).await?;
