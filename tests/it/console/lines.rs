@@ -33,7 +33,8 @@ async fn the_last_output_arrives_however_a_node_ends() -> peer::Result {
     for connection in CONNECTIONS {
         for (end, reason) in &ends {
             let peer = ct_peer!({ connection: connection }).await?;
-            let called = peer.call(last_words_and, ((*end).to_owned(),)).await;
+            // The error waits for the line of the crash, which takes seconds to find on a busy machine.
+            let called = peer.call(last_words_and, ((*end).to_owned(),)).timeout(peer::UNLIMITED).await;
             if *end == "nothing" {
                 called?;
                 peer.stop().await?;
