@@ -103,8 +103,7 @@ impl Control {
             [*peer.life.ending_since.lock(), waits.link_lost_at, peer.crash_site.announced_within(2 * LOOK_AT_CRASH)];
         let at = signs.into_iter().flatten().min().unwrap_or_else(Instant::now);
         // Only now, so that the end of a scope, which waits for these, comes later than `at`.
-        self.orders.close();
-        while self.orders.try_recv().is_ok() {}
+        peer.life.refuse_orders(&mut self.orders);
         let stop = waits.stop.take();
         drop(waits);
 

@@ -70,7 +70,17 @@ impl Life {
         self.gone.send_replace(true);
     }
 
+    /// Drops all orders, now and later, so that those who wait for them go on. Only the control task calls this.
+    pub(super) fn refuse_orders(&self, inbox: &mut mpsc::UnboundedReceiver<Order>) {
+        // Each order is sent under this lock. A `send` that overlapped `close` would stay in the channel for ever.
+        let status = self.status.lock();
+        inbox.close();
+        drop(status);
+        while inbox.try_recv().is_ok() {}
+    }
+
     pub(super) fn request(&self, request: Request) {
+        let _status = self.status.lock();
         // Fails if the process has ended.
         let _ = self.orders.send((request, None));
     }
@@ -104,7 +114,7 @@ impl Life {
     /// Waits until all earlier requests are delivered, and until a crash that has begun has ended the process. Returns
     /// whether the process still runs.
     pub(crate) fn confirm(&self) -> impl Future<Output = bool> + Send + use<> {
-        let (done, wait) = oneshot::channel();
+        let (_status, (done, wait)) = (self.status.lock(), oneshot::channel());
         // Fails if the process has ended, which `wait` reports.
         let _ = self.orders.send((Request::Confirm, Some(done)));
         async { wait.await.is_ok() }
