@@ -389,11 +389,12 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        let since = Instant::now();
+        // In this order: a peer that is down already is not asked, so its end must not count as later.
+        let (ending, since) = (self.0.peers.ending(), Instant::now());
         let ending = tokio::select! {
             biased;
             // A crash that has begun by now is not a consequence of this end.
-            ending = self.0.peers.ending() => ending,
+            ending = ending => ending,
             () = &mut too_late => {
                 too_late = Box::pin(std::future::ready(()));
                 Vec::new()

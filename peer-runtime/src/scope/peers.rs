@@ -176,14 +176,16 @@ impl Peers {
             .collect()
     }
 
-    /// The linked peers that had begun to end by themselves. Waits until their processes have exited.
-    pub(super) async fn ending(&self) -> Vec<Arc<Incarnation>> {
+    /// The linked peers that had begun to end by themselves. Asks them at once, and completes when their processes have exited.
+    pub(super) fn ending(&self) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
         let asked: Vec<_> = self.linked().into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
-        let mut ending = Vec::new();
-        for (is_running, peer) in asked {
-            ending.extend((!is_running.await).then_some(peer));
+        async {
+            let mut ending = Vec::new();
+            for (is_running, peer) in asked {
+                ending.extend((!is_running.await).then_some(peer));
+            }
+            ending
         }
-        ending
     }
 
     /// The nodes that can be called and are not down.

@@ -13,8 +13,7 @@ use crate::util::name;
 
 /// The kernel's flags of a thread that is ending: `PF_EXITING`, which is set before its files are closed, and
 /// `PF_SIGNALED`, which a fatal signal sets even earlier.
-const EXITING: u32 = 0x4;
-const SIGNALED: u32 = 0x400;
+const EXITING: u32 = 0x4 | 0x400;
 
 /// A process, as `/proc` showed it a moment ago.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +76,8 @@ impl Seen {
 /// other process can notice the end earlier.
 pub(crate) fn is_exiting(pid: u32) -> bool {
     match fs::read(format!("/proc/{pid}/stat")) {
-        Ok(first) => Fate::of(&first) != Fate::Lives && is_end_of_all(thread_stats(pid).map(|stat| Fate::of(&stat))),
+        // The first thread of a process may end long before the others.
+        Ok(stat) => is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat)),
         // The process was reaped before or during the read. Any other error says nothing about it.
         Err(error) => matches!(error.raw_os_error().map(Errno::from_raw_os_error), Some(Errno::NOENT | Errno::SRCH)),
     }
@@ -88,34 +88,13 @@ fn thread_stats(pid: u32) -> impl Iterator<Item = Vec<u8>> {
     threads.filter_map(|thread| fs::read(thread.path().join("stat")).ok())
 }
 
-/// What becomes of a thread.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Lives,
-    Exits,
-    /// The kernel ends a process by making SIGKILL pending in each of its threads.
-    Killed,
-}
-
-impl Fate {
-    fn of(stat: &[u8]) -> Self {
-        let Some(mut fields) = after_name(stat) else { return Self::Lives };
-        // The 9th and the 31st field of all.
-        let [flags, pending] =
-            [6, 21].map(|skipped| fields.nth(skipped).and_then(|it| it.parse::<u32>().ok()).unwrap_or(0));
-        match flags & SIGNALED != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1 {
-            true => Self::Killed,
-            false if flags & EXITING != 0 => Self::Exits,
-            false => Self::Lives,
-        }
-    }
-}
-
-/// The first thread of a process may exit long before the others. One killed thread speaks for all: another one shows no sign
-/// after it has taken its SIGKILL, and before it has set its flag.
-fn is_end_of_all(threads: impl Iterator<Item = Fate>) -> bool {
-    let threads: Vec<Fate> = threads.collect();
-    threads.contains(&Fate::Killed) || !threads.contains(&Fate::Lives)
+/// The kernel ends a process by making SIGKILL pending in each of its threads.
+fn is_thread_exiting(stat: &[u8]) -> bool {
+    let Some(mut fields) = after_name(stat) else { return false };
+    // The 9th and the 31st field of all.
+    let [flags, pending] =
+        [6, 21].map(|skipped| fields.nth(skipped).and_then(|it| it.parse::<u32>().ok()).unwrap_or(0));
+    flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
 }
 
 /// The fields of a `stat` file after the name.
@@ -203,16 +182,4 @@ pub(crate) fn own_executable() -> &'static Path {
     // Under valgrind, executing that link would run valgrind's tool.
     static UNDER_VALGRIND: LazyLock<Option<PathBuf>> = LazyLock::new(|| valgrind::is_running().then(name::own_path));
     UNDER_VALGRIND.as_deref().unwrap_or(Path::new("/proc/self/exe"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_process_ends_if_one_thread_is_killed_or_all_exit() {
-        let ends = |threads: [Fate; 2]| is_end_of_all(threads.into_iter());
-        assert!(ends([Fate::Killed, Fate::Lives]) && ends([Fate::Exits, Fate::Exits]));
-        assert!(!ends([Fate::Exits, Fate::Lives]));
-    }
 }
