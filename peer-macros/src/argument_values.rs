@@ -1,4 +1,5 @@
-//! Converts the values of arguments to fields of table entries. An argument means the same in every attribute.
+//! Converts the values of attribute arguments to fields of link-time table entries. An argument has the same meaning in
+//! every attribute.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -13,7 +14,8 @@ use crate::arguments::{Argument, Arguments};
 use crate::errors::Errors;
 use crate::{path, start_option};
 
-/// The highest number of nodes in an argument: a higher one is a typing error. `StartOptions` have no such limit.
+/// The maximum number of nodes in an argument. A larger number is assumed to be a typo. `StartOptions` has no such
+/// limit.
 const MOST_NODES: u32 = 1000;
 
 /// Arguments that repeat a test or a group.
@@ -25,7 +27,7 @@ pub(crate) const REPEATS: [&str; 5] = [
     "repeat_until_all_ok = 3",
 ];
 
-/// Arguments that are start options of all nodes of a test.
+/// Arguments that set a start option for all nodes of a test.
 pub(crate) const START_OPTIONS: [&str; 11] = [
     "exec = env!(\"CARGO_BIN_EXE_mydb\")",
     "program = \"redis-server\"",
@@ -40,7 +42,7 @@ pub(crate) const START_OPTIONS: [&str; 11] = [
     "wait_boot = WaitBoot::For(Duration::from_secs(60))",
 ];
 
-/// Generates the fields that the arguments set. All others keep their default.
+/// Generates an initializer for each field that the arguments set. All other fields keep their default.
 pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     let repeats: Vec<&Ident> = arguments
         .0
@@ -57,7 +59,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         arguments.0.iter().partition(|argument| START_OPTIONS.contains(&argument.example));
     let mut fields: TokenStream = others.iter().filter_map(|argument| field(argument, arguments, errors)).collect();
     let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
-    // Without a `crashes` of its own, a node with `peer_down` would ignore that of the test.
+    // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes` to the node, too.
     let has_peer_down = options.iter().any(|option| option.name == "peer_down");
     for option in options.into_iter().chain(others.into_iter().filter(|it| has_peer_down && it.name == "crashes")) {
         match parse2(option.value.clone()) {
@@ -141,7 +143,7 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
     Some(quote!(repeat: #private::Repeat { rounds: #rounds, until: #until },))
 }
 
-/// Without `nodes`, there is one node for each version.
+/// Generates the fields for `versions(..)`. Without a `nodes` argument, the test gets one node for each version.
 fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) -> Option<TokenStream> {
     let list = Punctuated::<LitStr, Token![,]>::parse_terminated.parse2(argument.value.clone()).unwrap_or_default();
     let count = u32::try_from(list.len()).ok()?;
@@ -203,7 +205,7 @@ fn number(argument: &Argument, allowed: RangeInclusive<u32>, errors: &mut Errors
     number.map(|number| quote!(#number))
 }
 
-/// The index of the argument's text in `allowed`.
+/// Returns the index of the argument's string value in `allowed`, or reports an error if the value is not listed.
 fn one_of<const N: usize>(argument: &Argument, allowed: [&str; N], errors: &mut Errors) -> Option<usize> {
     let text = text(argument);
     let found = allowed.iter().position(|allowed| text.as_deref() == Some(allowed));
@@ -231,9 +233,10 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
     }
 }
 
-/// Parses a time limit. A plain number counts seconds, and off is `Duration::MAX`. Variables accept the same values.
+/// Parses a time limit. A plain number is in seconds, and `"off"` is `Duration::MAX`. Environment variables accept the
+/// same values.
 fn duration(text: &str) -> Option<Duration> {
-    // In upper case, `M` would be months.
+    // Convert to lower case, because `humantime` reads an upper-case `M` as months.
     let text = text.trim().to_lowercase();
     if ["0", "false", "no", "off"].contains(&&*text) {
         return Some(Duration::MAX);

@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 
 use crate::errors::Errors;
 
-/// One argument. Its name is known and unique.
+/// One parsed argument of an attribute. The attribute accepts its name, and no other argument has the same name.
 pub(crate) struct Argument {
     pub(crate) name: Ident,
     pub(crate) value: TokenStream,
@@ -16,8 +16,8 @@ pub(crate) struct Argument {
 pub(crate) struct Arguments(pub(crate) Vec<Argument>);
 
 impl Arguments {
-    /// Splits and checks the arguments of `attribute`. `known` has an example of each. An example that is one word is
-    /// a flag, and brackets mark an optional part, as in `shuffle[ = 42]`.
+    /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted argument. A one-word
+    /// example denotes a flag, and square brackets mark an optional part, as in `shuffle[ = 42]`.
     pub(crate) fn read(attribute: &str, input: TokenStream, known: &[&'static str], errors: &mut Errors) -> Self {
         let mut found = Self(Vec::new());
         for piece in split(input, errors) {

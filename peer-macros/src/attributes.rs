@@ -11,15 +11,17 @@ use crate::path;
 /// The attributes of a test, sorted by where the generated code puts them.
 #[derive(Default)]
 pub(crate) struct Attributes {
-    /// On the `#[test]` for stock libtest: documentation, `ignore`, `should_panic`, lint levels.
+    /// Attributes for the `#[test]` function that stock libtest runs: documentation, `ignore`, `should_panic` and lint
+    /// levels.
     pub(crate) test: Vec<TokenStream>,
-    /// On all generated items: `cfg`.
+    /// The `cfg` attributes, which go on all generated items.
     pub(crate) cfg: Vec<TokenStream>,
-    /// On the function with the body: lint levels, and all other attributes.
+    /// Attributes for the function that contains the test body: lint levels, and every attribute without special
+    /// handling.
     pub(crate) body: Vec<TokenStream>,
-    /// The value of the field for `#[ignore]`.
+    /// The expression for the `ignore` field of the test's table entry.
     pub(crate) ignore: TokenStream,
-    /// The value of the field for `#[should_panic]`.
+    /// The expression for the `should_panic` field of the test's table entry.
     pub(crate) should_panic: TokenStream,
     /// Whether there is a `#[should_panic]`, with or without a condition.
     pub(crate) may_panic: bool,
@@ -40,7 +42,8 @@ impl Attributes {
         sorted
     }
 
-    /// Adds an attribute, with its condition if it has one. `whole` is the attribute as written.
+    /// Adds an attribute. `condition` comes from the enclosing `cfg_attr`, if any, and `whole` is the attribute as the
+    /// user wrote it.
     fn add(&mut self, meta: &Meta, condition: Option<&TokenStream>, whole: &Attribute, errors: &mut Errors) {
         if meta.path().is_ident("cfg_attr") {
             return self.add_conditional(meta, condition, whole, errors);
@@ -71,7 +74,8 @@ impl Attributes {
                 self.may_panic = true;
                 self.test.push(written);
             }
-            // Not `expect`: it could be unfulfilled on one of the two functions.
+            // Lint levels go on both generated functions. `expect` is excluded, because it could be unfulfilled on one
+            // of them.
             Some("allow" | "warn" | "deny") => {
                 self.test.push(written.clone());
                 self.body.push(written);
@@ -97,7 +101,8 @@ impl Attributes {
                     self.add(part, Some(&condition), whole, errors);
                 }
             }
-            // The function with the body keeps the attribute, so the compiler reports the mistake.
+            // Leave a malformed `cfg_attr` on the function with the test body, so that the compiler reports the
+            // mistake.
             Err(_) => self.body.push(quote!(#whole)),
         }
     }
@@ -111,7 +116,8 @@ fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStrea
     }
 }
 
-/// The reason of an `#[ignore]`, empty without one; `None` if it is malformed.
+/// Returns the reason of an `#[ignore]`, or an empty string if it gives no reason. Returns `None` if the attribute is
+/// malformed.
 fn ignore_reason(meta: &Meta) -> Option<String> {
     match meta {
         Meta::Path(_) => Some(String::new()),
@@ -120,7 +126,7 @@ fn ignore_reason(meta: &Meta) -> Option<String> {
     }
 }
 
-/// The `ShouldPanic` of a `#[should_panic]`; `None` if it is malformed.
+/// Generates the `ShouldPanic` value for a `#[should_panic]`. Returns `None` if the attribute is malformed.
 fn expected_panic(meta: &Meta) -> Option<TokenStream> {
     let private = path::private();
     let expected = match meta {

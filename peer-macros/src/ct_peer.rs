@@ -1,4 +1,4 @@
-//! `ct_peer!` and `ct_peer_name!`: a peer and a name that follow from the surrounding function.
+//! `ct_peer!`, which starts a peer named after the enclosing function, and `ct_peer_name!`, which returns such a name.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
@@ -50,7 +50,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     block(&face, &errors, &start)
 }
 
-/// Splits `options, release`. Any other input is the options alone.
+/// Splits input of the form `options, release` into its two parts. Input of any other form is returned whole, as the
+/// options.
 fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
     let parser = |input: ParseStream<'_>| {
         let options = match input.peek(syn::token::Brace) || input.peek2(Token![,]) {
@@ -85,7 +86,8 @@ fn here() -> TokenStream {
     })
 }
 
-/// Keeps the expression if there are errors, so that the compiler reports no others.
+/// Wraps `expression` in a block with the import and any compile errors. The expression is kept even if there are
+/// errors, so that the compiler reports no follow-up errors.
 fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> TokenStream {
     let import = path::import(face);
     quote!({ #import #errors #expression })
@@ -101,7 +103,7 @@ fn begins_with_key(input: &TokenStream) -> bool {
     matches!(sign.as_char(), ':' | '=') && !is_path
 }
 
-/// The delimiter and content of a group that is the whole input. A trailing comma is allowed.
+/// If the input is a single token group, returns its delimiter and content. A trailing comma is allowed.
 fn only_group(input: &TokenStream) -> Option<(Delimiter, TokenStream)> {
     let tokens: Vec<TokenTree> = input.clone().into_iter().collect();
     match &tokens[..] {

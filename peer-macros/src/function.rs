@@ -9,12 +9,12 @@ use syn::{Attribute, FnArg, GenericParam, Pat, PatType, ReturnType, Safety, Sign
 use crate::errors::Errors;
 use crate::path;
 
-/// A function with its other attributes.
+/// An annotated function, including its remaining attributes.
 pub(crate) struct Function {
     pub(crate) attributes: Vec<Attribute>,
     pub(crate) visibility: Visibility,
     pub(crate) signature: Signature,
-    /// The block, as tokens.
+    /// The function body, as unparsed tokens.
     pub(crate) body: TokenStream,
 }
 
@@ -26,7 +26,7 @@ impl ToTokens for Function {
 }
 
 impl Function {
-    /// Parses the function below `attribute`. Any other item is an error.
+    /// Parses the function that `attribute` is applied to. Any other kind of item is an error.
     pub(crate) fn read(attribute: &str, item: TokenStream, errors: &mut Errors) -> Option<Self> {
         let parser = |input: ParseStream<'_>| {
             let attributes = input.call(Attribute::parse_outer)?;
@@ -72,7 +72,8 @@ impl Function {
         self.signature.ident.unraw().to_string()
     }
 
-    /// The name for generated code. It resolves at the macro call, and errors point to the function.
+    /// Returns the function's name for use in generated code. The name resolves at the macro call site, but errors
+    /// point to the function.
     pub(crate) fn callee(&self) -> Ident {
         let mut name = self.signature.ident.clone();
         name.set_span(name.span().resolved_at(Span::call_site()));
@@ -94,7 +95,7 @@ impl Function {
         })
     }
 
-    /// The name of each parameter. That of a pattern is empty.
+    /// Returns the name of each parameter, or an empty string for a parameter whose pattern is not an identifier.
     pub(crate) fn parameter_names(&self) -> impl Iterator<Item = String> {
         self.parameters().map(|parameter| match &*parameter.pat {
             Pat::Ident(pattern) => pattern.ident.to_string(),
@@ -107,7 +108,8 @@ impl Function {
         self.attributes.iter().filter(|attribute| attribute.path().is_ident("cfg"))
     }
 
-    /// Rejects what no registered function can have: `self`, generics, `unsafe`, an ABI, and conditions on parameters.
+    /// Rejects features that a registered function cannot have: `self`, generics, `unsafe`, an ABI, and `cfg` on
+    /// parameters.
     pub(crate) fn check(&self, errors: &mut Errors) {
         let signature = &self.signature;
         if let Safety::Unsafe(word) = &signature.safety {
@@ -148,8 +150,9 @@ impl Function {
         }
     }
 
-    /// Generates the parts of a registration that depend on the parameters. `role` is a `Role`, `outcome` the path of
-    /// the function that converts the result, and `future` the type that `__run` returns.
+    /// Generates the parts of a registration that depend on the function's parameters. `role` is an expression of type
+    /// `Role`, `outcome` is the path of the function that converts the result, and `future` is the type that `__run`
+    /// returns.
     ///
     /// Parameters and the return type keep their spans, so that compile errors point to them.
     pub(crate) fn registered(&self, role: &TokenStream, outcome: &TokenStream, future: &TokenStream) -> Registered {
@@ -173,7 +176,7 @@ impl Function {
         Registered {
             checks: quote!(#(#checks)*),
             requires: quote!(&[#(#inputs),*]),
-            // Compiled for every test: with a single future, it compiles quickly.
+            // This function is compiled for every test, so it creates only a single future to keep compile times low.
             run: quote! {
                 fn __run(_inputs: &#private::Inputs) -> #private::#future<'_> {
                     #private::run(::std::boxed::Box::new(#call), #outcome)
@@ -188,12 +191,12 @@ pub(crate) struct Registered {
     /// Constants that fail to compile if a parameter has the wrong type.
     pub(crate) checks: TokenStream,
     pub(crate) requires: TokenStream,
-    /// The function `__run`.
+    /// The definition of the generated function `__run`, which calls the test or hook.
     pub(crate) run: TokenStream,
 }
 
-/// The spans of the first and the last token. They resolve at the macro call, so that lints treat the code as
-/// generated.
+/// Returns the spans of the first and the last token. Both spans resolve at the macro call site, so that lints treat
+/// the code as generated.
 pub(crate) fn ends(tokens: &impl ToTokens) -> (Span, Span) {
     let mut spans = tokens.to_token_stream().into_iter().map(|token| token.span());
     let first = spans.next().unwrap_or_else(Span::call_site);

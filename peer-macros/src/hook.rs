@@ -1,4 +1,4 @@
-//! The attributes of hooks: they emit the unchanged function and its entry in the table of hooks.
+//! The hook attributes. Each one emits the unchanged function and an entry for it in the hook table.
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -8,7 +8,7 @@ use crate::errors::Errors;
 use crate::function::{Function, ends};
 use crate::path;
 
-/// Expands `#[attribute]`, a hook for this `Moment`.
+/// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when the hook runs.
 pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let arguments = Arguments::read(&format!("#[{attribute}]"), arguments, &[path::CRATE], &mut errors);
@@ -28,7 +28,7 @@ pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item
     }
 }
 
-/// The hooks of a group, by attribute and `Moment`.
+/// The hooks that a group can have, as pairs of attribute name and `Moment` variant.
 const OF_GROUPS: [(&str, &str); 4] = [
     ("init_per_group", "InitPerGroup"),
     ("end_per_group", "EndPerGroup"),
@@ -36,7 +36,7 @@ const OF_GROUPS: [(&str, &str); 4] = [
     ("end_per_testcase", "EndPerTestcase"),
 ];
 
-/// Generates the entries of the async functions in a group that have the name of a hook, but no attribute of ours.
+/// Generates hook entries for the async functions of a group that are named like a hook but carry no `peer` attribute.
 pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Errors) -> TokenStream {
     let functions = Function::all_in(module);
     let is_plain = |function: &Function| {
@@ -44,7 +44,7 @@ pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Er
         function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
     };
     let mut entries = TokenStream::new();
-    // If another function has the attribute, the one with the name is its helper.
+    // If a function carries the hook's attribute, a function that merely has the hook's name is a helper, not a hook.
     for (name, moment) in OF_GROUPS.iter().filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
     {
         for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {

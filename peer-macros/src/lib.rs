@@ -1,8 +1,8 @@
-//! The macros of the `peer` crate. Their public documentation is where `peer` re-exports them.
+//! The macros of the `peer` crate. Read their public documentation in `peer`, which re-exports them.
 //!
-//! On valid input a macro emits the item, one registration, and one call into the private module of `peer`. On invalid
-//! input it emits the unchanged item and every error, each on its own token. Types and constants in the generated code
-//! let the compiler check the rest.
+//! On valid input, a macro emits the item, one registration, and one call into the private module of `peer`. On invalid
+//! input, it emits the unchanged item and all errors, each pointing to the offending token. The generated code contains
+//! types and constants that make the compiler do the remaining checks.
 
 mod argument_values;
 mod arguments;
@@ -95,7 +95,7 @@ pub fn __suite(arguments: TokenStream) -> TokenStream {
     peer_group::expand_suite(arguments.into()).into()
 }
 
-/// `#[remote]` on Windows, where no test calls the function.
+/// Replaces `#[remote]` on Windows, where no test calls the function. It only silences the dead-code warning.
 #[doc(hidden)]
 #[proc_macro_attribute]
 pub fn __inert_remote(_: TokenStream, item: TokenStream) -> TokenStream {

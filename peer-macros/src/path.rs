@@ -10,17 +10,18 @@ use crate::errors::Errors;
 /// The argument that gives the path of `peer`, for a package that does not depend on it directly.
 pub(crate) const CRATE: &str = "crate = \"mylib::peer\"";
 
-/// The private module of `peer`, in code that contains [`import`].
+/// Returns the name under which generated code refers to the private module of `peer`. That code must contain
+/// [`import`].
 pub(crate) fn private() -> TokenStream {
     private_at(Span::call_site())
 }
 
-/// The private module of `peer`, with the span to which compile errors point.
+/// Returns the name of the private module of `peer`, with a span that makes compile errors point to `span`.
 pub(crate) fn private_at(span: Span) -> TokenStream {
     quote_spanned!(span=> __peer)
 }
 
-/// Imports the private module of `peer`, which is at the path `face`.
+/// Generates the `use` item for the private module of `peer`. `face` is the path of the `peer` crate.
 pub(crate) fn import(face: &TokenStream) -> TokenStream {
     let (module, name) = (private_of(face), private());
     quote!(use #module as #name;)
@@ -31,7 +32,8 @@ pub(crate) fn private_of(face: &TokenStream) -> TokenStream {
     quote!(#face::__private)
 }
 
-/// The path of `peer` in the compiled package: the argument `crate`, or the dependency, even if it is renamed.
+/// Returns the path of `peer` in the package being compiled: the `crate` argument if given, and otherwise the name of
+/// the dependency, which may be renamed.
 pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     if let Some(argument) = arguments.get("crate") {
         match syn::parse2(argument.value.clone()).and_then(|path: LitStr| path.parse::<Path>()) {
@@ -41,7 +43,8 @@ pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     }
     let rustc: Vec<String> = std::env::args().collect();
     let name = dependency(&rustc).unwrap_or_else(|| {
-        // Editors also expand macros, in processes without these arguments.
+        // Report the error only under rustc. Editors also expand macros, in processes that have no `--extern`
+        // arguments.
         if rustc.iter().any(|argument| argument == "--extern") && arguments.get("crate").is_none() {
             errors.add(syn::Error::new(
                 Span::call_site(),
@@ -57,7 +60,7 @@ pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     quote!(::#name)
 }
 
-/// Splits the input into the `$crate` that a macro of `peer` puts first, and the input of the user.
+/// Splits the input into the leading `$crate` token, which the wrapper macro in `peer` adds, and the user's input.
 pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
     let mut input = input.into_iter();
     (input.next().into_iter().collect(), input.collect())
@@ -68,7 +71,7 @@ pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
 fn dependency(rustc: &[String]) -> Option<&str> {
     let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
     let mut names = externs.filter_map(|(name, file)| {
-        // Options may precede the name.
+        // The crate name may have a prefix of options, as in `priv:name`.
         let name = name.rsplit(':').next()?;
         let is_peer = file.rsplit('/').next()?.starts_with("libpeer-");
         (name == "peer" || is_peer).then_some(name)
@@ -90,18 +93,19 @@ pub(crate) fn place_of(span: Span) -> TokenStream {
     }
 }
 
-/// The line and column of the token itself: inside the macro definition, if a macro wrote it.
+/// Returns the line and column where the token is written. For a token that a macro generated, this is inside the macro
+/// definition.
 fn written_at(span: Span) -> (u32, u32) {
     if !proc_macro::is_available() {
-        // In unit tests.
+        // The `proc_macro` API is not available in unit tests.
         return (0, 0);
     }
     let number = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     (number(span.unwrap().line()), number(span.unwrap().column()))
 }
 
-/// The condition for items that only tests need. The cases of tests/ui are not tests, but need these items: trybuild
-/// passes `--cfg trybuild`.
+/// Generates `#[cfg(test)]` for items that only tests need. The cases in `tests/ui` need these items but are not
+/// compiled as tests, so nothing is generated when trybuild passes `--cfg trybuild`.
 pub(crate) fn in_tests() -> TokenStream {
     let is_case = std::env::args().any(|argument| argument == "trybuild");
     if is_case { TokenStream::new() } else { quote!(#[cfg(test)]) }

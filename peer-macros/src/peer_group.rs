@@ -1,4 +1,5 @@
-//! `#[peer_group]` and the arguments of `peer::main!`: one entry for a group, one for the target.
+//! `#[peer_group]` and the arguments of `peer::main!`. Each generates an entry in the group table: for the group, or
+//! for the whole test target.
 
 use proc_macro2::{Group, Ident, TokenStream};
 use quote::quote;
@@ -49,7 +50,7 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Parses a module: the tokens before its name, its name, and its content, which can be any tokens.
+/// Parses a module into three parts: the tokens before its name, its name, and its unparsed content.
 fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
     let attributes = input.call(Attribute::parse_outer)?;
     let visibility: Visibility = input.parse()?;

@@ -1,7 +1,7 @@
 //! `#[peer_test]`: a `#[test]` for stock libtest, and an entry in the table of tests for `peer::main!`.
 //!
-//! With `harness = false` cargo passes `--cfg test` without `--test`: the compiler drops the `#[test]` and keeps the
-//! entry.
+//! With `harness = false`, cargo passes `--cfg test` but not `--test`, so the compiler drops the `#[test]` function and
+//! keeps the table entry.
 
 use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -54,12 +54,12 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     if errors.is_empty() {
         return test(&function, &sorted, &arguments, &fields, &face);
     }
-    // Removes the attributes that the compiler would reject, too.
+    // Remove the test-only attributes, which would cause further compile errors on a plain function.
     function.attributes.retain(|attribute| !needs_a_test(attribute));
     quote!(#function #errors)
 }
 
-/// The argument that gives the test its nodes.
+/// Returns the argument that makes the test boot nodes: `nodes`, or else `versions`.
 fn nodes(arguments: &Arguments) -> Option<&Argument> {
     arguments.get("nodes").or_else(|| arguments.get("versions"))
 }
@@ -99,7 +99,8 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
     }
 }
 
-/// Whether the attribute makes several cases of the function. Then it expands first, and each case is a `#[peer_test]`.
+/// Whether the attribute generates several test cases from the function. Such an attribute must expand first, and each
+/// case then becomes a `#[peer_test]`.
 fn makes_cases(attribute: &Attribute) -> bool {
     matches!(&*name_of(attribute), "rstest" | "test_case" | "test_matrix")
 }
@@ -114,7 +115,7 @@ fn name_of(attribute: &Attribute) -> String {
     attribute.path().segments.last().map(|last| last.ident.to_string()).unwrap_or_default()
 }
 
-/// Whether another macro wrote the function. `helper` is a name that it uses in the body.
+/// Whether another macro generated the function. `helper` is a name that this other macro puts into the body.
 fn was_written_by(function: &Function, helper: &str) -> bool {
     function.body.to_string().contains(helper)
 }
@@ -166,7 +167,7 @@ fn test(
         let has_nodes = nodes.is_some();
         (quote!(#private::Role::Test { has_nodes: #has_nodes }), quote!(Here))
     };
-    // If the return type is invalid, the compiler points to it.
+    // Use the span of the return type, so that the compile error for an invalid return type points to it.
     let result = function.result().map_or_else(Span::call_site, |result| ends(result).0);
     let there = path::private_at(result);
     let outcome = quote_spanned!(result=> #there::outcome);

@@ -1,4 +1,5 @@
-//! Lets the `println!` and its relatives in the body of a test also record their text, for the timeline of a failure.
+//! Makes `println!` and the other print macros in a test body also record their text, for the timeline of a failed
+//! test.
 //!
 //! Only the arguments change. The user's macro still prints, so libtest captures the same text, and lints see the same call.
 
@@ -7,15 +8,16 @@ use quote::quote;
 
 use crate::path;
 
-/// Each macro, and what it adds to its text.
+/// The name of each print macro, and the suffix that it appends to its text.
 const MACROS: [(&str, &str); 4] = [("print", ""), ("println", "\n"), ("eprint", ""), ("eprintln", "\n")];
 
-/// The keywords that may precede a negation in parentheses, which looks like the call of a macro.
+/// Keywords that can precede `!(..)`. Such a negation, as in `if !(done)`, would otherwise be mistaken for a macro
+/// call.
 const KEYWORDS: [&str; 6] = ["if", "while", "match", "return", "break", "in"];
 
-/// Returns the body with each such call wrapped.
+/// Returns `body` with the arguments of each print macro wrapped, so that the printed text is recorded.
 pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
-    // Most tests print nothing, and the search is much faster than the walk.
+    // Most tests print nothing, and a substring search is much faster than walking the token tree.
     let prints = body.to_string().contains("print") && !source_file().is_some_and(has_own_macro);
     prints.then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
 }
@@ -25,7 +27,8 @@ fn source_file() -> Option<TokenStream> {
     std::fs::read_to_string(path).ok()?.parse().ok()
 }
 
-/// Whether a file defines or imports another macro under one of the names. That macro may expect other arguments.
+/// Whether the file defines or imports its own macro under the name of a print macro. Such a macro may expect different
+/// arguments.
 fn has_own_macro(file: TokenStream) -> bool {
     let mut all = Vec::new();
     add_words(file, &mut all);
@@ -42,7 +45,7 @@ fn has_own_macro(file: TokenStream) -> bool {
         || all.split(|it| it == ";").any(imports)
 }
 
-/// Adds all tokens, without their delimiters.
+/// Appends the text of every token to `all`. Groups are flattened, and their delimiters are omitted.
 fn add_words(tokens: TokenStream, all: &mut Vec<String>) {
     for token in tokens {
         match token {
@@ -52,10 +55,12 @@ fn add_words(tokens: TokenStream, all: &mut Vec<String>) {
     }
 }
 
-/// `None` if nothing changes, so that groups keep their exact spans.
+/// Wraps the arguments of the print macros in `tokens`. Returns `None` if nothing changes, so that unchanged groups
+/// keep their exact spans.
 fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
     let mut tokens: Vec<TokenTree> = tokens.into_iter().collect();
-    // The compiler forgets the invisible parentheses around a fragment of `macro_rules!` in a stream that was rebuilt.
+    // Do not rebuild a stream that contains a `macro_rules!` fragment: the compiler would lose the invisible
+    // parentheses around the fragment.
     if tokens.iter().any(|token| matches!(token, TokenTree::Group(group) if group.delimiter() == Delimiter::None)) {
         return None;
     }
@@ -70,10 +75,12 @@ fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
     has_changed.then(|| tokens.into_iter().collect())
 }
 
-/// The new content of a group that follows the tokens `before`.
+/// Returns the rewritten content of `group`, or `None` to leave it unchanged. `before` holds the tokens that precede
+/// the group.
 fn content(before: &[TokenTree], group: &Group) -> Option<TokenStream> {
     match before {
-        // Another macro may use its input as text, and a module does not see the import of the private module.
+        // Skip nested modules, which cannot see the import of the private module, and other macros, which may use their
+        // input as text.
         [.., TokenTree::Ident(word), TokenTree::Ident(_)] if word == "mod" => None,
         [.., TokenTree::Ident(word), _, TokenTree::Ident(_)] if word == "macro_rules" => None,
         [path @ .., TokenTree::Ident(name), TokenTree::Punct(bang)]
@@ -89,7 +96,7 @@ fn content(before: &[TokenTree], group: &Group) -> Option<TokenStream> {
     }
 }
 
-/// Whether the tokens before the name of a macro end in no path, or in `std::`.
+/// Whether a macro name is unqualified or qualified with `std::`. `before` holds the tokens that precede the name.
 fn is_of_std(before: &[TokenTree]) -> bool {
     match before {
         [.., module, TokenTree::Punct(first), TokenTree::Punct(second)]

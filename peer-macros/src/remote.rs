@@ -9,7 +9,8 @@ use crate::errors::Errors;
 use crate::function::Function;
 use crate::path;
 
-/// The longest tuple for which both serde and std implement their traits.
+/// The maximum number of arguments: the length of the longest tuple for which both serde and std implement their
+/// traits.
 const MOST_ARGUMENTS: usize = 12;
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
@@ -30,7 +31,8 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Rejects types for which the compiler's own error would be unclear. It reports the others: they lack serde's traits.
+/// Rejects types for which the compiler's own error would be unclear. The compiler itself reports other invalid types
+/// as lacking serde's traits.
 fn check(function: &Function, errors: &mut Errors) {
     function.check(errors);
     if let Some(parameter) = function.parameters().nth(MOST_ARGUMENTS) {
@@ -62,7 +64,8 @@ fn check_type(ty: TokenStream, errors: &mut Errors) {
     }
 }
 
-/// Generates the entry in the table. A node finds it by the function's type name, or by module and name.
+/// Generates the function's entry in the table of remote functions. A node looks it up by type name, or by module and
+/// name.
 fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> TokenStream {
     let private = path::private();
     let conditions = function.conditions();
@@ -116,7 +119,8 @@ fn signature(function: &Function) -> String {
     text.replacen(" (", "(", 1).replace("->", " -> ").replace("  ", " ")
 }
 
-/// Generates code that requires serde's traits. The compiler then reports each type at the definition.
+/// Generates code that requires serde's traits for the argument and result types, so that the compiler reports each
+/// invalid type at the function's definition.
 fn assertions(function: &Function) -> TokenStream {
     let arguments = function.parameters().map(|parameter| {
         let (ty, private) = (&parameter.ty, path::private_at(parameter.ty.span()));
@@ -137,8 +141,8 @@ fn tuple_of_arguments(function: &Function) -> TokenStream {
     tuple.into_token_stream()
 }
 
-/// Lets the compiler infer the function's type. The span is that of the return type, the only part that can still be
-/// wrong.
+/// Generates a `_` that lets the compiler infer the function's type. It has the span of the return type, because only
+/// the return type can still cause an error here.
 fn inferred_function(function: &Function) -> TokenStream {
     let span = function.result().map_or(function.callee().span(), Spanned::span);
     quote_spanned!(span=> _)

@@ -1,4 +1,4 @@
-//! Start options in macros. Each becomes a call of a method of `StartOptions`.
+//! Start options in macro input. Each option becomes a method call on `StartOptions`.
 
 use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
@@ -26,7 +26,8 @@ pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors
     if closure.inputs.len() != 1 {
         errors.at(closure, format!("the closure receives one `&Member`: write `{key} = |node| ..`"));
     }
-    // The body is inlined, so that its list of arguments can have different types, and its `?` fails the start.
+    // Inline the closure's body, so that an `args` list in it can mix types, and so that a `?` in it fails the start of
+    // the node.
     let (before, value) = match &*closure.body {
         body @ Expr::Block(block) => match &block.block.stmts[..] {
             [before @ .., Stmt::Expr(last, None)] => (before, last),
@@ -38,7 +39,7 @@ pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors
     quote!(let __options = { let #parameter = __member; #(#before)* __options #call };)
 }
 
-/// Generates a list of arguments, which can have different types.
+/// Generates an `OsString` array from command-line arguments, which can have different types.
 pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -> TokenStream {
     let (private, count) = (path::private(), elements.len());
     let elements = elements.map(|element| quote!(#private::Argument(#element).os_string()));
@@ -49,7 +50,8 @@ pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -
     })
 }
 
-/// Converts the string by which an attribute names a variant.
+/// Converts a string value such as `peer_down = "crash"` to the enum variant that it names. Returns `None` for other
+/// values.
 fn variant(key: &Ident, value: &Lit) -> Option<TokenStream> {
     let private = path::private();
     let Lit::Str(text) = value else { return None };

@@ -1,8 +1,8 @@
 //! Erlang distribution: makes this process a node of an Erlang cluster.
 //!
-//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. `readers` read the
-//! connections; all other I/O runs on the I/O thread.
-//! `encoded`, `control`, `functions`, `gen_server`, `handshake` and `table` do no I/O.
+//! The node is hidden: Erlang nodes connect to it only on request, and `global` ignores it. The threads in `readers`
+//! read the connections, and all other I/O runs on the I/O thread. The modules `encoded`, `control`, `functions`,
+//! `gen_server`, `handshake` and `table` do no I/O.
 
 mod built_in;
 mod call;

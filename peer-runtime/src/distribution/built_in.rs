@@ -1,4 +1,4 @@
-//! What every node answers: `rpc`, `net_adm:ping/1`, and some functions about nodes.
+//! The services that every node provides: `rpc`, `net_adm:ping/1`, and node functions such as `erlang:nodes/0`.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -15,7 +15,7 @@ use crate::term::reader::{Problem, Reader};
 use crate::term::{Atom, Term};
 use crate::util::io_thread;
 
-/// The functions about nodes. It passes other calls on.
+/// Serves the built-in node functions, such as `erlang:nodes/0`, and passes all other calls to `others`.
 pub(super) struct BuiltIn {
     pub(super) cluster: Weak<Cluster>,
     pub(super) others: Arc<dyn Functions>,
@@ -24,7 +24,7 @@ pub(super) struct BuiltIn {
 impl Functions for BuiltIn {
     fn run(&self, call: Invocation, done: Done) {
         let Some(cluster) = self.cluster.upgrade() else { return };
-        // Others may have large arguments, and this may be the I/O thread.
+        // Do not decode the arguments of calls to other modules: they may be large, and this may be the I/O thread.
         if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
             return self.others.run(call, done);
         }
@@ -40,7 +40,8 @@ impl Functions for BuiltIn {
     }
 }
 
-/// The encoded answer of a function about nodes. `None` if it is none.
+/// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns `None` if the call
+/// is not to such a function.
 pub(super) fn about_nodes(
     cluster: &Arc<Cluster>,
     module: &str,
@@ -73,7 +74,7 @@ pub(super) fn about_nodes(
     Some(Box::pin(std::future::ready(answer)))
 }
 
-/// What `erlang:nodes/1` returns in a hidden node. `None` for an invalid argument.
+/// Computes the result of `erlang:nodes/1` for a hidden node. Returns `None` if `kinds` is invalid.
 pub(crate) fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
     let kinds = if let Term::List(kinds) = kinds { kinds } else { std::slice::from_ref(kinds) };
     let (mut has_own, mut has_others) = (false, false);
@@ -90,7 +91,7 @@ pub(crate) fn nodes(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Te
     Some(Term::List(has_own.then(|| own.clone()).into_iter().chain(others).map(Term::Atom).collect()))
 }
 
-/// Starts the servers `rex`, for `rpc`, and `net_kernel`, for `net_adm:ping/1`.
+/// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers `net_adm:ping/1`.
 pub(super) fn serve(cluster: &Arc<Cluster>) {
     let (inbox, mut events) = unbounded_channel();
     for name in ["rex", "net_kernel"] {
@@ -100,7 +101,7 @@ pub(super) fn serve(cluster: &Arc<Cluster>) {
     drop(inbox);
     let cluster = cluster.clone();
     io_thread::spawn(async move {
-        // Ends with the node.
+        // The loop ends when the node stops.
         while let Some(event) = events.recv().await {
             if let Event::Message(message) = event {
                 // A message that is not understood is ignored, as in Erlang.
@@ -131,7 +132,7 @@ fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Problem> {
                 cluster.run(call(&mut parts)?, Done::new(drop));
             }
         }
-        // `{From, features_request}`, by which `rpc` finds out whether a node has `erpc`.
+        // `rpc` sends `{From, features_request}` to find out whether a node supports `erpc`.
         Request::Message(message) => {
             let mut parts = Reader::new(message);
             parts.tuple()?;
@@ -147,7 +148,7 @@ fn handle(cluster: &Arc<Cluster>, message: &[u8]) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Reads a module, a function, its arguments and the group leader.
+/// Reads the module, function, arguments and group leader of an `rpc` request.
 fn call(parts: &mut Reader<'_>) -> Result<Invocation, Problem> {
     let mut call = invocation(parts, None)?;
     if let Ok(Term::Pid(leader)) = Term::decode(parts.skip()?) {
@@ -156,11 +157,11 @@ fn call(parts: &mut Reader<'_>) -> Result<Invocation, Problem> {
     Ok(call)
 }
 
-/// Sends the answer to a call.
+/// Returns a closure that sends an encoded reply to `caller`.
 fn answer(cluster: &Arc<Cluster>, caller: Caller) -> impl FnOnce(&[u8]) + Send + 'static {
     let cluster = cluster.clone();
     move |reply| {
-        // Any process of this node can be the sender.
+        // The reply needs a sender pid, and any process of this node will do.
         cluster.route(cluster.user.get().map(|sender| caller.reply(sender, reply)).into_iter().collect());
     }
 }

@@ -1,4 +1,4 @@
-//! Calls of functions on other nodes, by `erpc`.
+//! Calls functions on other nodes through `erpc`.
 
 use std::fmt;
 use std::future::{Future, IntoFuture};
@@ -20,9 +20,10 @@ use crate::term::{self, Atom, Pid, Term};
 use crate::util::io_thread;
 use crate::util::timeouts::{CALL, Deadline};
 
-/// A call of a function on another node: await it. [`Node::call`](super::Node::call) creates it.
+/// A call to a function on another node, created by [`Node::call`](super::Node::call). Await it to get the result.
 ///
-/// It waits 5 s, unless [`timeout`](Self::timeout) sets another limit. A call that timed out continues on the other node.
+/// The call times out after 5 s, unless [`timeout`](Self::timeout) sets another limit. After a timeout, the function
+/// keeps running on the other node.
 ///
 /// ```no_run
 /// use peer::erlang::{self, Charlist};
@@ -57,7 +58,8 @@ impl<T> RemoteCall<T> {
         Self { cluster, node, module, function, arguments, timeout: CALL, result: PhantomData }
     }
 
-    /// Sets the time limit, including a connection that is not there yet. It can be [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit of the call, which includes the time to connect to the node. The limit can be
+    /// [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -102,7 +104,8 @@ fn shown(term: &[u8]) -> String {
     Term::decode(term).map_or_else(|problem| problem.to_string(), |term| term.to_string())
 }
 
-/// Calls a function with an encoded list of arguments. The process `leader` prints its output. OTP's `erpc:call/5`.
+/// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The function's output goes to
+/// the group leader `leader`.
 pub(crate) async fn run(
     cluster: Arc<Cluster>,
     leader: Option<Pid>,
@@ -128,7 +131,7 @@ pub(crate) async fn run(
     }
 }
 
-/// The arguments of a call of `function` as an encoded list.
+/// Encodes `arguments` as an Erlang list. Also checks that the module and function names in `function` fit in an atom.
 pub(super) fn arguments<T: Serialize + ?Sized>(function: [&str; 2], arguments: &T) -> Result<Vec<u8>, Error> {
     let mut list = Vec::new();
     let failed = |kind, problem| Error::new(kind, "calling a function of Erlang", problem);

@@ -1,4 +1,4 @@
-//! This process as a node among others: it takes signals from processes to processes, on this node and on others.
+//! This process as a node in a cluster. It routes signals between Erlang processes, both local and remote.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,10 +25,10 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
 
-/// From the first attempt to connect to a node until both sides have proved that they know the
-/// cookie. OTP has the same limit.
+/// Time limit from the first attempt to connect to a node until both sides have proved that they know the cookie. OTP
+/// has the same limit.
 const HANDSHAKE: Duration = Duration::from_secs(7);
-/// Until a node that reads slowly has read so much that another message may be queued for it.
+/// How long a sender waits for space in the send queue of a node that reads slowly.
 const QUEUE_SPACE: Duration = Duration::from_secs(30);
 
 pub(super) struct Cluster {
@@ -37,15 +37,15 @@ pub(super) struct Cluster {
     pub(super) ticktime: Duration,
     /// The processes of this node.
     pub(super) table: Mutex<Table>,
-    /// The process that prints for functions that this node has called on others.
+    /// The local `user` process, which prints the output of functions that this node calls on other nodes.
     pub(super) user: OnceLock<Pid>,
-    /// The other nodes.
+    /// The other nodes that are connected or connecting.
     peers: Mutex<Peers>,
     functions: Box<dyn Functions>,
     monitors: Mutex<Vec<UnboundedSender<NodeEvent>>>,
 }
 
-/// A change of the cluster, as this node sees it. [`NodeMonitor`] reports it.
+/// A node connected to this node or disconnected from it. [`NodeMonitor`] reports these events.
 ///
 /// ```
 /// use peer::erlang::{self, NodeEvent};
@@ -64,19 +64,20 @@ pub(super) struct Cluster {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeEvent {
-    /// This node is connected to a node. OTP's `nodeup`.
+    /// A connection to the named node was established. OTP's `nodeup`.
     Up(Atom),
     /// The connection to a node is lost. OTP's `nodedown`.
     Down {
         /// The full name of the node.
         node: Atom,
-        /// Why the connection ended, for people.
+        /// A human-readable description of why the connection ended.
         reason: String,
     },
 }
 
 impl Cluster {
-    /// Creates the node. `functions` gets a handle to it.
+    /// Creates the node. The closure `functions` receives a weak reference to the new node, and returns the functions
+    /// that the node serves.
     pub(super) fn new(
         own: Identity,
         lookup: epmd::Lookup,
@@ -91,7 +92,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until everything is written that was sent.
+    /// Waits until all queued messages have been written to their connections.
     pub(super) async fn is_written(&self) {
         let connections = self.peers.lock().connections();
         for connection in connections {
@@ -111,7 +112,7 @@ impl Cluster {
         self.peers.lock().names()
     }
 
-    /// Connects to a node, unless it is connected. Takes [`HANDSHAKE`] at most.
+    /// Connects to `node`, unless it is already connected. Gives up after [`HANDSHAKE`].
     pub(super) async fn connect(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         if *node == self.own.name {
             return Ok(());
@@ -136,7 +137,7 @@ impl Cluster {
         let error = match io_thread::within(deadline, dialled).await {
             Some(Ok(Some((stream, capabilities)))) => return self.serve(node, attempt, stream, capabilities).await,
             Some(Err(error)) => error,
-            // The node connects to this one at the same time, and its connection counts.
+            // The other node is connecting to this node at the same time, and its attempt has priority.
             Some(Ok(None)) => {
                 deadline.passed().await;
                 failed(node, ErrorKind::Timeout, "it wanted to connect to this node, and did not")
@@ -152,9 +153,9 @@ impl Cluster {
     /// Accepts the connection of another node.
     pub(super) async fn accept(self: Arc<Self>, stream: TcpStream) {
         let accepted = io_thread::within(Deadline::after(HANDSHAKE), connect::accept(&self.own, &self.peers, stream));
-        // Other callers are ignored.
+        // Ignore callers that do not complete the handshake.
         if let Some(Ok(Some(accepted))) = accepted.await {
-            // If this fails, reading fails, too.
+            // Ignore a write error: the next read from the connection fails, too.
             let _ = socket::write(&accepted.stream, &accepted.acknowledgement).await;
             self.serve(&accepted.node, accepted.attempt, accepted.stream, accepted.capabilities).await;
         }
@@ -169,7 +170,7 @@ impl Cluster {
             }
         };
         if self.peers.lock().is_current(node, attempt) {
-            // The node has lost the old connection, and this one has not noticed it yet.
+            // If an old connection still exists, the other node has already lost it and this node has not noticed yet.
             self.disconnect(node, "the node has connected again");
         }
         {
@@ -192,7 +193,7 @@ impl Cluster {
         self.lose(node, Some(&connection), &reason);
     }
 
-    /// Makes a node send something: it answers a monitor for an unknown name at once.
+    /// Makes `node` send a sign of life: monitors an unregistered name there, which the node answers at once.
     fn probe(self: &Arc<Self>, node: &Atom) {
         let Some(from) = self.user.get().cloned() else { return };
         let (item, reference) = (Item::Name(Atom::new("$peer_probe")), self.table.lock().reference());
@@ -205,7 +206,7 @@ impl Cluster {
         self.lose(node, None, reason)
     }
 
-    /// Ends the connection to a node: only this one, if it is given.
+    /// Closes the connection to `node`. If `only` is given, does so only if `only` is still the current connection.
     fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &str) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
@@ -213,7 +214,7 @@ impl Cluster {
             self.report(&NodeEvent::Down { node: node.clone(), reason: reason.to_owned() });
             connection
         };
-        // First of all, so that no later signal gets lost in its queue.
+        // Close the connection before notifying the processes, so that no later signal is lost in its send queue.
         connection.close();
         self.table.lock().lose(node);
         true
@@ -223,12 +224,13 @@ impl Cluster {
         self.peers.lock().connection(node)
     }
 
-    /// Reports a change. The caller holds the lock of the other nodes, so that each monitor sees every change once.
+    /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each monitor sees every
+    /// change exactly once.
     fn report(&self, event: &NodeEvent) {
         self.monitors.lock().retain(|monitor| monitor.send(event.clone()).is_ok());
     }
 
-    /// Takes messages to their nodes, and the answers of this node back.
+    /// Delivers each message to its destination node, and also routes any replies that this node generates.
     pub(super) fn route(self: &Arc<Self>, sent: Vec<Sent>) {
         let mut left = VecDeque::from(sent);
         while let Some(Sent { node, control, payload }) = left.pop_front() {
@@ -237,7 +239,8 @@ impl Cluster {
                 continue;
             }
             let connection = self.connection(&node);
-            // The function starts now, and its result often follows within microseconds.
+            // `Spawned` is sent together with the next frame, because the function's result often follows within
+            // microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
             let send = if is_start { Connection::send_with_next } else { Connection::send };
             let is_supported = !matches!(control, Control::Spawn(_))
@@ -265,7 +268,7 @@ impl Cluster {
         }
     }
 
-    /// Starts the process that another node asks for: it runs one function.
+    /// Handles a spawn request by starting a process that runs one function.
     fn run_process(self: &Arc<Self>, spawn: Spawn, arguments: Vec<u8>) {
         let task = Task::new(&spawn, arguments);
         let flags = spawn.flags();
@@ -311,7 +314,7 @@ impl Cluster {
         self.table.lock().create(inbox)
     }
 
-    /// Asks a connected node for a process, which `pid` monitors if `is_monitored`.
+    /// Asks a connected node to spawn a process. If `is_monitored` is set, `pid` monitors the new process.
     pub(super) fn spawn(
         self: &Arc<Self>,
         pid: &Pid,
@@ -339,7 +342,7 @@ impl Cluster {
         request
     }
 
-    /// Connects to a node, and waits while its queue is full.
+    /// Connects to `node` if necessary, and then waits until the connection's send queue has space.
     pub(super) async fn reach(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         self.connect(node).await?;
         if let Some(connection) = self.connection(node)
@@ -351,7 +354,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The names at the EPMD of this node.
+    /// Returns the node names that are registered with this node's EPMD.
     pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
         let address = SocketAddr::from(([127, 0, 0, 1], self.lookup.epmd_port));
         let names = io_thread::run(async move { epmd::names(address).await }).await;
@@ -359,13 +362,14 @@ impl Cluster {
         names.unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into())).map_err(failed)
     }
 
-    /// Reports changes: of this node only, if it is given. A node that is not connected is down at once.
+    /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected, the monitor reports it
+    /// as down at once.
     pub(super) fn monitor(&self, only: Option<Atom>) -> NodeMonitor {
         let (monitor, events) = unbounded_channel();
         let peers = self.peers.lock();
         self.monitors.lock().push(monitor.clone());
         if let Some(node) = only.clone().filter(|node| peers.connection(node).is_none()) {
-            // Its receiver exists.
+            // Cannot fail: the receiver `events` still exists.
             let _ = monitor.send(NodeEvent::Down { node, reason: "the node is not connected".to_owned() });
         }
         NodeMonitor { only, events }
@@ -398,10 +402,10 @@ pub struct NodeMonitor {
 }
 
 impl NodeMonitor {
-    /// Waits for the next change.
+    /// Waits until a monitored node connects or disconnects.
     ///
     /// # Errors
-    /// Nothing changes within `timeout`, or the own node has stopped.
+    /// Fails if no event occurs within `timeout`, or if the local node has stopped.
     pub async fn next(&mut self, timeout: Duration) -> Result<NodeEvent, Error> {
         let deadline = Deadline::of_user(timeout);
         let waited_for = "change of the cluster";

@@ -1,4 +1,4 @@
-//! Connects to another node, and accepts connections: the handshake over TCP.
+//! Runs the distribution handshake over TCP, for both outgoing and incoming connections.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -15,7 +15,7 @@ use crate::util::name;
 
 const OTHER_COOKIE: &str = "give both nodes the same cookie: `-setcookie`, or `NodeOptions::cookie`";
 
-/// The error of a connection to `node`. `what` says what happened.
+/// Creates the error for a failed attempt to connect to `node`. `what` describes the failure.
 pub(super) fn failed(node: &Atom, kind: ErrorKind, what: impl Into<String>) -> Error {
     Error::new(kind, "connecting by Erlang distribution", what).on(node.as_str())
 }
@@ -29,7 +29,7 @@ fn lost(node: &Atom, step: &str, error: &io::Error) -> Error {
     failed(node, ErrorKind::NoConnection(None), what)
 }
 
-/// The address of the host in a node's name.
+/// Resolves the host part of a node name to an IP address.
 pub(crate) async fn address(host: &str) -> io::Result<IpAddr> {
     if host == "localhost" {
         return Ok(Ipv4Addr::LOCALHOST.into());
@@ -38,12 +38,12 @@ pub(crate) async fn address(host: &str) -> io::Result<IpAddr> {
         return Ok(address);
     }
     let found: Vec<_> = tokio::net::lookup_host((host, 0)).await?.map(|address| address.ip()).collect();
-    // Erlang nodes use IPv4 unless they are started otherwise.
+    // Prefer IPv4, which Erlang nodes use by default.
     let first = found.iter().find(|address| address.is_ipv4()).or(found.first());
     first.copied().ok_or_else(|| io::Error::other("the host has no address"))
 }
 
-/// Finds a node by EPMD, and connects to it. Returns `None` if the node connects to this one instead.
+/// Looks up `node` in EPMD and connects to it. Returns `None` if the other node is connecting to this node instead.
 pub(super) async fn dial(
     own: &Identity,
     peers: &Mutex<Peers>,
@@ -76,7 +76,7 @@ pub(super) async fn dial(
     greet(own, peers, node, attempt, stream).await
 }
 
-/// The handshake of the node that connects.
+/// Runs the connecting side of the handshake.
 async fn greet(
     own: &Identity,
     peers: &Mutex<Peers>,
@@ -145,7 +145,8 @@ pub(super) struct Accepted {
     pub(super) acknowledgement: Vec<u8>,
 }
 
-/// An attempt of another node, which ends with this value unless it becomes a connection.
+/// A guard for an incoming connection attempt. Dropping it marks the attempt as failed, so a successful handshake
+/// forgets the guard.
 struct Admitted<'a> {
     peers: &'a Mutex<Peers>,
     node: &'a Atom,
@@ -160,7 +161,7 @@ impl Drop for Admitted<'_> {
     }
 }
 
-/// The handshake of the node that accepts. Returns `None` for a caller that does not become a connection.
+/// Runs the accepting side of the handshake. Returns `None` if the handshake does not lead to a connection.
 pub(super) async fn accept(own: &Identity, peers: &Mutex<Peers>, stream: TcpStream) -> io::Result<Option<Accepted>> {
     stream.set_nodelay(true)?;
     let Some(mut theirs) = Introduction::read(&socket::read(&stream).await?, false) else { return Ok(None) };

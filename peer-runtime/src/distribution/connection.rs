@@ -16,32 +16,33 @@ use crate::util::buffers;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
 
-/// A tick is answered if nothing was sent for this long, so that two nodes do not answer each other's
-/// answers. Less than a quarter of `SHORTEST_TICKTIME`.
+/// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two nodes would keep
+/// answering each other's ticks. Must be less than a quarter of `SHORTEST_TICKTIME`.
 const TICK_ANSWER: Duration = Duration::from_millis(500);
-/// How long the news that a process has started waits for its result, to be sent together.
+/// How long a spawn reply is held back, so that it can be sent together with the result of the spawned function.
 const NEXT_FRAME: Duration = Duration::from_millis(1);
 
-/// Senders wait while the queue has more bytes than this.
+/// Senders wait while the send queue holds more than this many bytes.
 const FULL: usize = 1 << 20;
-/// An empty frame: a sign of life.
+/// A tick: an empty frame that shows that the sender is alive.
 const TICK: [u8; 4] = [0; 4];
-/// After so many quarters of the ticktime without a byte, the other node counts as lost.
+/// The other node counts as lost after it has sent nothing for this many quarters of the ticktime.
 const SILENT: u32 = 4;
-/// How the reason begins in that case.
+/// The prefix of the disconnect reason when the other node was silent for too long.
 pub(crate) const WAS_SILENT: &str = "it was silent";
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    /// Non-blocking. The I/O thread does not watch it, or each message would wake that thread.
+    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming message would wake
+    /// that thread.
     stream: Arc<TcpStream>,
     pub(super) capabilities: Capabilities,
     queue: Mutex<Queue>,
     /// Notified when the queue has something to write.
     left: Notify,
-    /// Notified when a frame waits for the next one.
+    /// Notified when a frame is held back to be sent together with the next frame.
     waits: Notify,
-    /// Notified when the queue is shorter, and not full.
+    /// Notified when the send queue has shrunk and is not full.
     room: Notify,
     /// How many bytes have arrived since the last check.
     heard: AtomicUsize,
@@ -50,7 +51,7 @@ pub(super) struct Connection {
 #[derive(Debug)]
 struct Queue {
     bytes: Vec<u8>,
-    /// How many of them are written already.
+    /// How many bytes at the start of `bytes` have already been written.
     written: usize,
     is_closed: bool,
     last_sent: Instant,
@@ -66,7 +67,7 @@ impl Connection {
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(super) fn send(&self, head: &[u8], payload: &[u8]) -> bool {
         let Some(mut queue) = self.queued(head, payload) else { return false };
-        // The I/O thread writes what is left, and notices an error.
+        // Ignore the result: the I/O thread writes any remaining bytes, and detects errors.
         let _ = queue.write(&self.stream);
         if !queue.bytes.is_empty() {
             self.left.notify_one();
@@ -77,8 +78,8 @@ impl Connection {
         true
     }
 
-    /// Sends a frame together with the next one, which may follow at once: otherwise after [`NEXT_FRAME`]. Returns false if
-    /// the connection is closed.
+    /// Queues a frame to be sent together with the next frame, or after [`NEXT_FRAME`] if no other frame follows.
+    /// Returns false if the connection is closed.
     pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
         let is_queued = self.queued(head, payload).is_some();
         self.waits.notify_one();
@@ -109,7 +110,7 @@ impl Connection {
     async fn wait(&self, is_met: fn(&Queue) -> bool) {
         loop {
             let room = self.room.notified();
-            // Holds for notifications from now on.
+            // Register for notifications before checking the condition, so that none is missed.
             tokio::pin!(room);
             room.as_mut().enable();
             if is_met(&self.queue.lock()) {
@@ -119,13 +120,13 @@ impl Connection {
         }
     }
 
-    /// Closes the connection, and drops what was not sent.
+    /// Closes the connection, and discards unsent data.
     pub(super) fn close(&self) {
         let mut queue = self.queue.lock();
         queue.is_closed = true;
         queue.bytes = Vec::new();
         queue.written = 0;
-        // Fails if the other side has closed it already.
+        // The shutdown fails if the other side has already closed the connection, which is harmless.
         let _ = self.stream.shutdown(Shutdown::Both);
         drop(queue);
         self.room.notify_waiters();
@@ -151,7 +152,8 @@ impl Connection {
             }
         };
         self.close();
-        // Processes receive what has arrived before they learn of the loss.
+        // Let the reader finish, so that processes receive all arrived messages before they learn that the connection
+        // is lost.
         read.await;
         why
     }
@@ -172,7 +174,7 @@ impl Connection {
         ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
     }
 
-    /// Writes what senders have left in the queue, until that fails.
+    /// Writes the bytes that senders have left in the queue. Returns only when a write fails.
     async fn write(&self) -> io::Result<Infallible> {
         let write = || {
             let mut queue = self.queue.lock();
@@ -195,7 +197,7 @@ impl Connection {
         }
     }
 
-    /// Has the frames written that no other frame has taken along.
+    /// Triggers a write for held-back frames, in case no other frame follows them in time.
     async fn write_waiting(&self) -> Infallible {
         loop {
             self.waits.notified().await;
@@ -204,13 +206,14 @@ impl Connection {
         }
     }
 
-    /// Sends ticks, until the other node has been silent for too long. That node may have a longer ticktime, and
-    /// does not answer ticks: so `probe` sends a request that it must answer.
+    /// Sends ticks, and returns when the other node has been silent for too long. The other node does not answer ticks
+    /// and may have a longer ticktime, so `probe` sends a request that it must answer.
     async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
         let mut silent = 0;
         while silent < SILENT {
             Deadline::after(ticktime / 4).passed().await;
-            // Counts turns of this loop and not time: a process that was stopped has not read what arrived meanwhile.
+            // Count loop iterations instead of elapsed time: if this process was suspended, it has not yet read the
+            // data that arrived meanwhile.
             silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
             self.send_tick();
             if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
@@ -219,7 +222,7 @@ impl Connection {
         }
     }
 
-    /// Other nodes may have a shorter ticktime, so they receive an answer.
+    /// Answers an incoming tick, because the other node may have a shorter ticktime than this node.
     fn answer_tick(&self) {
         if timeouts::now().saturating_duration_since(self.queue.lock().last_sent) > TICK_ANSWER {
             self.send_tick();
@@ -227,7 +230,7 @@ impl Connection {
     }
 
     fn send_tick(&self) {
-        // What is still in the queue is as good as a tick.
+        // No tick is needed if the queue holds data, because any data is a sign of life.
         if self.queue.lock().bytes.is_empty() {
             self.send(&TICK, &[]);
         }
@@ -239,7 +242,7 @@ impl Queue {
         self.bytes.len() - self.written > FULL
     }
 
-    /// Writes as much as the kernel takes.
+    /// Writes as many queued bytes as the kernel accepts.
     fn write(&mut self, mut stream: &TcpStream) -> io::Result<()> {
         if self.bytes.is_empty() {
             return Ok(());
@@ -256,16 +259,16 @@ impl Queue {
     }
 }
 
-/// Divides bytes into frames, each with its length in four bytes before it.
+/// Splits a byte stream into frames. Each frame has a four-byte length prefix.
 #[derive(Debug, Default)]
 struct Frames {
-    /// The unfinished frame, with its length.
+    /// The incomplete frame received so far, including its length prefix.
     partial: Vec<u8>,
 }
 
 impl Frames {
-    /// Passes each whole frame to `take`. Returns false if `take` does, or a frame is too long. Allocates only what has
-    /// arrived.
+    /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns false or a frame is
+    /// too long. Allocates memory only for bytes that have arrived.
     fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         loop {
             let length = self.partial.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);

@@ -1,14 +1,15 @@
-//! The control messages, by which nodes send signals to each other's processes: erts, "Distribution Protocol".
+//! The control messages that carry signals between processes on different nodes. See "Distribution Protocol" in the
+//! ERTS documentation.
 
 use super::handshake::Capabilities;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
 use crate::util::buffers;
 
-/// The most bytes of a frame.
+/// The maximum size of a frame, in bytes.
 pub(crate) const LARGEST: usize = 1 << 30;
 
-/// The first byte of each frame that has no cache of atoms.
+/// The first byte of every frame that does not use the atom cache.
 const PASS_THROUGH: u8 = 112;
 
 /// A process, by its pid or by its registered name.
@@ -18,7 +19,7 @@ pub(crate) enum Item {
     Name(Atom),
 }
 
-/// A control message. The payload follows it: a message, or the reason of an exit.
+/// A control message. On the wire, its payload follows it: a message or an exit reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Control {
     Send {
@@ -51,7 +52,7 @@ pub(crate) enum Control {
         from: Pid,
         to: Pid,
     },
-    /// `exit(To, Reason)`.
+    /// An explicit exit signal, as sent by `exit(To, Reason)`.
     Exit {
         from: Pid,
         to: Pid,
@@ -72,7 +73,7 @@ pub(crate) enum Control {
         to: Pid,
         reference: Reference,
     },
-    /// The payload is the list of arguments.
+    /// A request to spawn a process. The payload is the argument list.
     Spawn(Spawn),
     Spawned {
         request: Reference,
@@ -96,7 +97,7 @@ pub(crate) struct Spawn {
 }
 
 impl Spawn {
-    /// How the answer confirms the options.
+    /// Returns the flags with which the spawn reply confirms the `link` and `monitor` options.
     pub(crate) fn flags(&self) -> u8 {
         u8::from(self.is_linked) | u8::from(self.is_monitored) << 1
     }
@@ -128,8 +129,8 @@ fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
     }
 }
 
-/// Reads a frame, which is not a tick: its control message and its payload, a term without its version. Returns `None`
-/// for a message that concerns no process of ours, such as one to an alias.
+/// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term without the version
+/// byte. Returns `None` for a message that concerns no local process, such as a message to an alias.
 pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem> {
     let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else { return Err(Problem::Other("a control message")) };
     let mut rest = Reader::new(rest);
@@ -141,14 +142,15 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
     };
     parts.tuple()?;
     let operation = parts.unsigned()?;
-    // Numbers that share an arm differ by a token of a trace behind the rest.
+    // Several operation numbers share an arm, because the traced variant of an operation only adds a trailing trace
+    // token.
     let control = match operation {
         1 => Control::Link { from: pid(&mut parts)?, to: pid(&mut parts)? },
         2 | 12 | 22 | 23 => {
             parts.skip()?;
             Control::Send { to: pid(&mut parts)? }
         }
-        // These have the reason inside, not behind them.
+        // These older exit operations carry the reason inside the control tuple, not in the payload.
         3 | 8 | 13 | 18 => {
             let (from, to) = (pid(&mut parts)?, pid(&mut parts)?);
             if matches!(operation, 13 | 18) {
@@ -198,7 +200,8 @@ fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
     if let Token::List(items) = options.next()? {
         for _ in 0..items {
             let mut option = Reader::new(options.skip()?);
-            // `{monitor, ..}` has options of its own, which concern the other node.
+            // An option can be a tuple such as `{monitor, ..}`. Read only its name, since its sub-options concern the
+            // other node.
             if let Token::Tuple(_) = option.clone().next()? {
                 option.next()?;
             }
@@ -222,8 +225,8 @@ impl Item {
 }
 
 impl Control {
-    /// The frame with this message, up to its payload, which follows without its version. Returns `None` if the frame
-    /// exceeds [`LARGEST`].
+    /// Encodes the start of this message's frame, up to the payload. The caller sends `payload`, a term without the
+    /// version byte, after it. Returns `None` if the frame would exceed [`LARGEST`].
     pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
         // In the older form of an exit, the reason is the last item of the tuple.
@@ -240,7 +243,7 @@ impl Control {
     }
 
     fn append(&self, out: &mut Vec<u8>, has_reason: bool) {
-        /// Begins the tuple of an operation with so many parts behind its number.
+        /// Writes the tuple header and the operation number. `parts` is the number of elements that follow.
         fn begin(out: &mut Vec<u8>, operation: i128, parts: usize) {
             writer::tuple(out, parts + 1);
             writer::integer(out, operation);
@@ -318,7 +321,8 @@ impl Control {
         }
     }
 
-    /// The answer to a message for a node that is not connected, if there has to be one.
+    /// Returns the reply that the sender must receive when the destination node is not connected, or `None` if this
+    /// message needs no reply.
     pub(crate) fn unreachable(self) -> Option<Self> {
         match self {
             Self::Link { from, to } => Some(Self::LinkExit { from: to, to: from }),
@@ -381,7 +385,7 @@ mod tests {
                 assert_eq!(frame[..4], u32::try_from(frame.len() - 4).unwrap().to_be_bytes());
                 assert_eq!(decode(&frame[4..]).unwrap().unwrap(), (control.clone(), payload.to_vec()));
                 for at in 4..frame.len() {
-                    // Only panics count here: a cut payload is for its receiver to notice.
+                    // Check only that decoding does not panic. A truncated payload is detected later, by its receiver.
                     let _ = decode(&frame[4..at]);
                     for byte in [0, 1, 97, 104, 108, 110, 131, 255] {
                         let mut broken = frame.clone();

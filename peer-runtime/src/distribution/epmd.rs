@@ -1,4 +1,4 @@
-//! The client of EPMD, the port mapper of Erlang: it knows the port of each node on its machine.
+//! A client for EPMD, the Erlang port mapper daemon, which knows the port of each node on its machine.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,21 +22,21 @@ pub(super) const HIDDEN: u8 = 72;
 /// The version of the handshake since OTP 23.
 pub(super) const VERSION: u16 = 6;
 
-/// The most bytes of a list of names.
+/// The maximum size of EPMD's list of names, in bytes.
 const LIST_LIMIT: usize = 1 << 20;
 
-/// How a node finds the ports of others.
+/// The settings with which a node finds the ports of other nodes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lookup {
     pub(super) epmd_port: u16,
-    /// The port of nodes that no EPMD knows: `-erl_epmd_port`.
+    /// The port to use for nodes that EPMD does not know, from `-erl_epmd_port`.
     pub(super) node_port: Option<u16>,
 }
 
-/// The name of a node at EPMD. The name is free again when this is dropped.
+/// The registration of a node name with EPMD. Dropping it frees the name.
 #[derive(Debug)]
 pub(super) struct Registration {
-    /// Differs after each start of the node.
+    /// The creation number, which changes each time the node starts.
     pub(super) creation: u32,
     _connection: TcpStream,
 }
@@ -84,7 +84,8 @@ pub(super) async fn register(epmd: SocketAddr, name: &str, port: u16) -> io::Res
     .await
 }
 
-/// The port of a node, by its name without the host. Returns `None` if EPMD does not know the name.
+/// Looks up the port of a node. `name` is the node name without the host. Returns `None` if EPMD does not know the
+/// name.
 pub(super) async fn find(epmd: SocketAddr, name: &str) -> io::Result<Option<u16>> {
     ask(epmd, [&[FIND], name.as_bytes()].concat(), async |stream| {
         let mut answer = [0; 2];

@@ -1,4 +1,4 @@
-//! An EPMD of this process. Test runs do not use the machine's, and leave no daemon.
+//! An EPMD server inside this process, so that test runs neither use the machine's EPMD nor leave a daemon behind.
 
 use std::collections::HashMap;
 use std::io;
@@ -14,12 +14,12 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{ACCEPT_AGAIN, Deadline, EPMD};
 
-/// An EPMD on a free port of the loopback interface. It ends when this is dropped.
+/// An EPMD server on a free port of the loopback interface. Dropping this value stops the server.
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) port: u16,
     names: Names,
-    /// Where it listens.
+    /// The IP addresses on which the server listens.
     addresses: tokio::sync::Mutex<Vec<IpAddr>>,
     stop: watch::Sender<bool>,
 }
@@ -27,7 +27,8 @@ pub(super) struct Server {
 #[derive(Debug)]
 struct Entry {
     port: u16,
-    /// Type, protocol, versions, name and extra, as the node sent them and as others receive them.
+    /// The rest of the registration: node type, protocol, versions, name and extra data. Lookups return these bytes
+    /// unchanged.
     rest: Vec<u8>,
 }
 
@@ -35,7 +36,8 @@ type Names = Arc<Mutex<HashMap<Vec<u8>, Entry>>>;
 
 static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 
-/// Makes the shared EPMD listen at `ip`, too, if `port` is its port. Erlang asks for a node at the address of its host.
+/// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address of the node's host.
+/// Does nothing if `port` is not the port of the shared EPMD.
 pub(super) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
     let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else { return Ok(()) };
     let mut addresses = server.addresses.lock().await;
@@ -46,14 +48,14 @@ pub(super) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// The EPMD that all nodes of this process share. Call it on the I/O thread.
+/// Returns the EPMD that all nodes of this process share, and starts it if necessary. Must be called on the I/O thread.
 pub(super) async fn shared() -> io::Result<Arc<Server>> {
     if let Some(server) = SHARED.lock().upgrade() {
         return Ok(server);
     }
     let started = Arc::new(start().await?);
     let mut shared = SHARED.lock();
-    // Another node may have started one meanwhile.
+    // Another node may have started a shared EPMD in the meantime.
     Ok(shared.upgrade().unwrap_or_else(|| {
         *shared = Arc::downgrade(&started);
         started
@@ -79,7 +81,7 @@ fn accept(server: &Server, listener: TcpListener) {
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, _)) = accepted else {
-                // Most likely this process has too few descriptors.
+                // `accept` most likely failed because this process is out of file descriptors, so wait before retrying.
                 Deadline::after(ACCEPT_AGAIN).passed().await;
                 continue;
             };
@@ -87,7 +89,7 @@ fn accept(server: &Server, listener: TcpListener) {
             io_thread::spawn(async move {
                 tokio::select! {
                     () = io_thread::is_set(&mut until) => {}
-                    // A caller that breaks off needs no answer.
+                    // Ignore errors: a client that has disconnected needs no answer.
                     _ = serve(&stream, port, &names) => {}
                 }
             });
@@ -116,7 +118,7 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
     }
 }
 
-/// Registers a name until its connection ends.
+/// Registers a node name, and keeps it registered until the client closes the connection.
 async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
     let Some((name, entry)) = entry(registration) else { return Ok(()) };
     let creation = handshake::creation();
@@ -149,7 +151,7 @@ fn entry(registration: &[u8]) -> Option<(Vec<u8>, Entry)> {
     let (port, rest) = registration.split_first_chunk()?;
     let (length, name) = rest.get(6..)?.split_first_chunk()?;
     let name = name.get(..u16::from_be_bytes(*length).into())?;
-    // A line of the list has one name.
+    // Reject whitespace in names, because EPMD's name list has one line per name.
     let is_plain = !name.is_empty() && !name.iter().any(u8::is_ascii_whitespace);
     let entry = Entry { port: u16::from_be_bytes(*port), rest: rest.to_vec() };
     is_plain.then(|| (name.to_vec(), entry))

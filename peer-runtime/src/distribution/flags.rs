@@ -1,12 +1,13 @@
-//! The flags of `erl`, from its command line, its variables and its argument files.
+//! Parses the flags of `erl` from its command line, environment variables and argument files.
 
-/// The variable whose flags precede the command line, and those whose flags follow it.
+/// The environment variables that hold `erl` flags. The flags of the first variable go before the command line, and
+/// those of the other two go after it.
 pub(crate) const VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
 
-/// How deep argument files may include each other.
+/// The maximum nesting depth of argument files.
 const DEPTH: usize = 16;
 
-/// A flag with its `-` or `+`, and the words up to the next one.
+/// A flag, including its leading `-` or `+`, and the values up to the next flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Flag {
     pub(crate) name: String,
@@ -28,7 +29,8 @@ pub(crate) fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
     flags
 }
 
-/// Reads the text of a variable or an argument file. The error names its `source`.
+/// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
+/// errors.
 pub(crate) fn parse(text: &str, source: &str) -> Result<Vec<Flag>, String> {
     shlex::split(text).map(group).ok_or_else(|| format!("`{source}` ends within quotes"))
 }
@@ -52,9 +54,10 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
     Ok(all)
 }
 
-/// The text of an argument file.
+/// Formats `flags` as the content of an argument file.
 pub(crate) fn write(flags: &[Flag]) -> String {
-    // `erl` and a shell agree on what lies between single quotes, except for a backslash.
+    // `erl` reads single-quoted text as a shell does, except for backslashes. So escape backslashes, like quotes,
+    // outside the quotes.
     let quoted = |char: char| if matches!(char, '\'' | '\\') { format!("'\\{char}'") } else { char.to_string() };
     let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
     let line =

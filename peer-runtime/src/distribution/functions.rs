@@ -1,4 +1,4 @@
-//! Calls from other nodes: what they ask for, and how they receive the outcome.
+//! Function calls from other nodes: decoding the requests, and encoding their outcomes.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -12,16 +12,16 @@ use crate::util::buffers;
 
 /// The functions that other nodes can call.
 pub(crate) trait Functions: Send + Sync {
-    /// Begins a call, and returns at once: this may be the I/O thread.
+    /// Starts a call. Must return without blocking, because it may run on the I/O thread.
     fn run(&self, call: Invocation, done: Done);
 }
 
-/// The functions of every node of this process.
+/// The functions that every node in this process serves.
 static FUNCTIONS: OnceLock<Arc<dyn Functions>> = OnceLock::new();
 
 /// Sets the functions that nodes of this process serve. Call it before main.
 pub(crate) fn serve(functions: impl Functions + 'static) {
-    // Called once.
+    // `serve` is called only once, so `set` cannot fail.
     let _ = FUNCTIONS.set(Arc::new(functions));
 }
 
@@ -29,7 +29,7 @@ pub(super) fn of_this_process() -> Arc<dyn Functions> {
     FUNCTIONS.get().cloned().unwrap_or_else(|| Arc::new(NoFunctions))
 }
 
-/// A node without functions of its own.
+/// The `Functions` of a node that serves no functions of its own: every call fails with `undef`.
 pub(super) struct NoFunctions;
 
 impl Functions for NoFunctions {
@@ -38,18 +38,18 @@ impl Functions for NoFunctions {
     }
 }
 
-/// A call of a function. Other nodes may send any bytes as arguments.
+/// A function call from another node. The arguments are not validated, and may be any bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Invocation {
     pub(crate) module: Atom,
     pub(crate) function: Atom,
-    /// An encoded list.
+    /// The arguments, as an encoded list.
     pub(crate) arguments: Vec<u8>,
     /// The process that receives the output of the call.
     pub(crate) leader: Option<Pid>,
 }
 
-/// How a call ended. All terms are encoded, without their version.
+/// How a call ended. All terms are encoded without the version byte.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Returned(Vec<u8>),
@@ -57,12 +57,12 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// An error without a stack.
+    /// Creates an `error` exception with an empty stack trace.
     pub(crate) fn error(reason: &str) -> Self {
         Self::Raised { class: Class::Error, reason: atom(reason), stack: list(&[]) }
     }
 
-    /// The error of a function that this node does not have.
+    /// Creates the `undef` error for a call to a function that this node does not have.
     pub(crate) fn undef(call: &Invocation) -> Self {
         let [module, function] = [&call.module, &call.function].map(|name| atom(name.as_str()));
         let frame = tuple(&[&module, &function, &call.arguments, &list(&[])]);
@@ -70,7 +70,8 @@ impl Outcome {
     }
 }
 
-/// Receives the outcome of a call. If it is dropped, the caller receives an exit.
+/// The callback that receives the outcome of a call. If it is dropped unused, the caller receives the exit reason
+/// `killed`.
 pub(crate) struct Done(Option<Box<dyn FnOnce(Outcome) + Send>>);
 
 impl Done {
@@ -99,11 +100,12 @@ impl fmt::Debug for Done {
     }
 }
 
-/// What the process of a spawn request runs.
+/// The call that a spawned process runs.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Task {
     pub(super) call: Invocation,
-    /// The first part of the reason by which a call of `erpc` receives the outcome.
+    /// For an `erpc` call, the tag that goes first in the exit reason. `erpc` receives the outcome through that exit
+    /// reason.
     tag: Option<Vec<u8>>,
 }
 
@@ -128,7 +130,7 @@ impl Task {
         Ok(Self { call, tag })
     }
 
-    /// The reason with which the process ends.
+    /// Encodes `outcome` as the exit reason of the spawned process.
     pub(super) fn reason(tag: Option<Vec<u8>>, outcome: Outcome) -> Vec<u8> {
         let reason = match (&tag, outcome) {
             (Some(tag), Outcome::Returned(value)) => {
@@ -142,7 +144,7 @@ impl Task {
             (Some(tag), Outcome::Raised { class, reason, .. }) => tuple(&[tag, &atom(class.name()), &reason]),
             (None, outcome) => exit_reason(outcome),
         };
-        // The other node could not read a longer one.
+        // The other node could not read an oversized reason, so send `system_limit` instead.
         if reason.len() < LARGEST / 2 { reason } else { atom("system_limit") }
     }
 
@@ -158,7 +160,7 @@ pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result
     Ok(Invocation { module, function, arguments: buffers::copy(reader.skip()?), leader })
 }
 
-/// The reason with which a process ends that runs only this call.
+/// Returns the exit reason of a plain process whose only call had this outcome.
 fn exit_reason(outcome: Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Returned(_) => atom("normal"),
@@ -170,7 +172,7 @@ fn exit_reason(outcome: Outcome) -> Vec<u8> {
     }
 }
 
-/// What `rpc` returns for an outcome.
+/// Encodes an outcome as the value that `rpc` returns to its caller.
 pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Returned(value) | Outcome::Raised { class: Class::Throw, reason: value, .. } => value,
@@ -178,7 +180,7 @@ pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
     }
 }
 
-/// The first argument of our own calls of `erpc:execute_call/4`: the integer 0.
+/// The tag that this node passes as the first argument of `erpc:execute_call/4`: the encoded integer 0.
 const TAG: [u8; 2] = [97, 0];
 
 /// The arguments of `erpc:execute_call/4`.
@@ -191,7 +193,7 @@ pub(super) fn execute_cast(module: &str, function: &str, arguments: &[u8]) -> Ve
     list(&[&atom(module), &atom(function), arguments])
 }
 
-/// The outcome of a call of `erpc:execute_call/4`, from the reason with which its process ended.
+/// Decodes the outcome of `erpc:execute_call/4` from the exit reason of the process that ran it.
 pub(super) fn outcome(reason: &[u8]) -> Outcome {
     let read = || {
         let mut reader = Reader::new(reason);
@@ -211,7 +213,7 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
         let stack = if parts == 4 { reader.skip()?.to_vec() } else { list(&[]) };
         Ok(Outcome::Raised { class, reason: value, stack })
     };
-    // The process was killed.
+    // An exit reason of any other shape means that the process was killed.
     read().unwrap_or_else(|_| Outcome::Raised { class: Class::Exit, reason: reason.to_vec(), stack: list(&[]) })
 }
 

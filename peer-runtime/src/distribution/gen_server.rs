@@ -25,12 +25,13 @@ use crate::term::{Atom, Pid, Reference, Term};
 pub struct Caller(pub(super) Pid, pub(super) Term);
 
 impl Caller {
-    /// The process that has called.
+    /// Returns the pid of the calling process.
     pub fn pid(&self) -> &Pid {
         &self.0
     }
 
-    /// The message with an encoded answer. It goes to the caller's alias, if there is one: that drops a late answer.
+    /// Builds the reply message for an encoded answer. If the caller has an alias, the reply goes to the alias, which
+    /// drops late replies.
     pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
         let Self(pid, tag) = self;
         let control = match alias(tag) {
@@ -56,7 +57,7 @@ fn alias(tag: &Term) -> Option<&Reference> {
 /// A message to a server.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request<'a> {
-    /// A call, which expects [`reply`] as an answer.
+    /// A call. The caller expects an answer that is built with [`reply`].
     Call {
         from: Pid,
         tag: &'a [u8],
@@ -87,12 +88,12 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The answer to a call.
+/// Encodes the reply to the call that has this `tag`.
 pub(crate) fn reply(tag: &[u8], reply: &[u8]) -> Vec<u8> {
     tuple(&[tag, reply])
 }
 
-/// A call from `from`, which the other server answers with [`answer`].
+/// Encodes a `gen_server` call from the process `from`. Use [`answer`] to read the server's reply.
 pub(crate) fn call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
     let (mut pid, mut tag) = (Vec::new(), Vec::new());
     from.append(&mut pid);
@@ -100,7 +101,7 @@ pub(crate) fn call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8>
     tuple(&[&atom("$gen_call"), &tuple(&[&pid, &tag]), request])
 }
 
-/// The answer in a message, if it belongs to the call with this reference.
+/// Extracts the answer from `message`, if the message is the reply to the call with this reference.
 pub(crate) fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> {
     let mut reader = Reader::new(message);
     if reader.next().ok()? != Token::Tuple(2) {
@@ -110,7 +111,8 @@ pub(crate) fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a
     if is_ours { reader.skip().ok() } else { None }
 }
 
-/// The name and the other parts of a tuple such as `{is_auth, Node}`, or an atom alone.
+/// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other elements. A bare atom counts
+/// as a tag without elements.
 pub(crate) fn tagged(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
     let mut reader = Reader::new(request);
     if let Ok(Token::Tuple(_)) = reader.clone().next() {

@@ -1,5 +1,5 @@
-//! The messages of the handshake, by which two nodes prove to each other that they know the same cookie: erts,
-//! "Distribution Protocol", version 6.
+//! The handshake messages, with which two nodes prove to each other that they know the same cookie. See "Distribution
+//! Protocol", version 6, in the ERTS documentation.
 
 use md5::{Digest, Md5};
 use rand::RngExt;
@@ -8,16 +8,16 @@ use rand::rngs::SysRng;
 
 use crate::term::Atom;
 
-/// What the releases since OTP 25 require, as single flags.
+/// The individual capability flags that OTP 25 and later require.
 const MANDATORY: u64 = 0x0107_0F94;
-/// The same as one flag, which newer releases may send alone.
+/// A single flag that stands for all `MANDATORY` flags. Newer OTP releases may send only this flag.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
-/// What this node understands besides: monitors, also by name; I/O in Unicode; small atoms; labels of traces; payloads of
-/// exits; numbered unlinks; spawn requests; large pids; aliases; native records. It has neither a cache of atoms nor
-/// fragments.
+/// The further capabilities of this node: monitors, also by name; Unicode I/O; small atoms; trace labels; exit
+/// payloads; unlink IDs; spawn requests; large pids; aliases; native records. The node supports neither the atom cache
+/// nor fragments.
 const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
 
-/// The flags of another node. Nodes in C or Java lack some that every `erl` has.
+/// The capability flags of another node. Nodes written in C or Java lack some flags that every `erl` node has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Capabilities(u64);
 
@@ -25,7 +25,7 @@ impl Capabilities {
     pub(crate) const MONITOR_NAME: Self = Self(0x20);
     pub(crate) const EXIT_PAYLOAD: Self = Self(0x40_0000);
     pub(crate) const SPAWN: Self = Self(1 << 32);
-    /// It has only a host, and asks for a name.
+    /// The connecting node sends only its host, and asks to be assigned a name.
     pub(crate) const NAME_ME: Self = Self(1 << 33);
 
     pub(crate) fn has(self, flags: Self) -> bool {
@@ -33,15 +33,15 @@ impl Capabilities {
     }
 }
 
-/// What a node proves and reports about itself.
+/// The name, creation number and cookies with which a node identifies itself in a handshake.
 #[derive(Clone)]
 pub(crate) struct Identity {
     /// The full name, `name@host`.
     pub(crate) name: Atom,
-    /// Differs after each start of the node.
+    /// The creation number, which changes each time the node starts.
     pub(crate) creation: u32,
     pub(crate) cookie: String,
-    /// Nodes that have another cookie, and that cookie.
+    /// Pairs of node name and cookie, for nodes that do not use the default cookie.
     pub(crate) cookies: Vec<(String, String)>,
 }
 
@@ -51,24 +51,25 @@ impl Identity {
     }
 }
 
-/// A number for a new life of a node. 0 to 3 mean releases before OTP 23.
+/// Returns a random creation number for a new incarnation of a node. It avoids 0 to 3, which denote releases before OTP
+/// 23.
 pub(crate) fn creation() -> u32 {
     UnwrapErr(SysRng).random::<u32>() | 4
 }
 
-/// The status that accepts a node and gives it a name.
+/// Encodes the status message that accepts a connecting node and assigns it a name.
 pub(crate) fn named(name: &str) -> Vec<u8> {
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
     [b"snamed:", &length[..], name.as_bytes(), &creation().to_be_bytes()].concat()
 }
 
-/// The answer to the introduction of a node that connects.
+/// The status with which the accepting node answers the introduction of the connecting node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Ok,
-    /// Both sides connect at the same time, and the one that answers gives up its attempt.
+    /// Both nodes are connecting at the same time, and the node that sends this status abandons its own attempt.
     OkSimultaneous,
-    /// Both sides connect at the same time, and the one that connects gives up its attempt.
+    /// Both nodes are connecting at the same time, and the node that receives this status must abandon its attempt.
     Nok,
     NotAllowed,
     /// The nodes are connected already.
@@ -95,12 +96,13 @@ impl Status {
     }
 }
 
-/// The answer to [`Status::Alive`]: whether the old connection is lost, so that the new one replaces it.
+/// Encodes the answer to [`Status::Alive`]. If `is_lost` is true, the old connection is dead and the new one replaces
+/// it.
 pub(crate) fn replaces(is_lost: bool) -> &'static [u8] {
     if is_lost { b"strue" } else { b"sfalse" }
 }
 
-/// The name of a node, with its challenge if it is the one that accepts.
+/// The handshake message in which a node states its name. The accepting node also includes its challenge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Introduction {
     pub(crate) name: Atom,
@@ -110,10 +112,11 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    /// The message by which this node introduces itself. If it accepts, it has a challenge, and knows the caller.
+    /// Encodes this node's introduction. On the accepting side, `challenge` holds this node's challenge and the
+    /// connecting node's capabilities.
     pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
         let mut out = vec![b'N'];
-        // A caller accepts its new name only if this flag comes back.
+        // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
         let echoed = challenge.map_or(0, |(_, caller)| caller.0 & Capabilities::NAME_ME.0);
         out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD | echoed).to_be_bytes());
         out.extend(challenge.iter().flat_map(|(challenge, _)| challenge.to_be_bytes()));
@@ -124,7 +127,7 @@ impl Introduction {
         out
     }
 
-    /// Reads the message of the other node. `is_accepting` says whether it accepts the connection.
+    /// Parses the other node's introduction. `is_accepting` is true if the other node is the accepting side.
     pub(crate) fn read(message: &[u8], is_accepting: bool) -> Option<Self> {
         let (flags, mut rest) = message.strip_prefix(b"N")?.split_first_chunk()?;
         let flags = u64::from_be_bytes(*flags);
@@ -140,7 +143,7 @@ impl Introduction {
         Some(Self { name: Atom::new(name.to_owned()), challenge, capabilities: Capabilities(flags), is_complete })
     }
 
-    /// Why this node cannot talk to the other one.
+    /// Returns the reason why this node cannot talk to the other node, if there is one.
     pub(crate) fn problem(&self) -> Option<&'static str> {
         if !self.is_complete {
             Some("it is older than OTP 25")
@@ -152,22 +155,22 @@ impl Introduction {
     }
 }
 
-/// A number that the other side must answer.
+/// Returns a random challenge, which the other node must answer with a digest.
 pub(crate) fn challenge() -> u32 {
     UnwrapErr(SysRng).random::<u32>()
 }
 
-/// The proof that a node knows the cookie.
+/// Computes the digest that proves knowledge of the cookie.
 fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
     Md5::new().chain_update(cookie).chain_update(challenge.to_string()).finalize().into()
 }
 
-/// Answers the challenge of the accepting node, and sends it ours.
+/// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's challenge `ours`.
 pub(crate) fn reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
     [&b"r"[..], &ours.to_be_bytes(), &digest(cookie, theirs)].concat()
 }
 
-/// Reads a reply to `ours`. Returns the other challenge if the proof is right.
+/// Checks the reply to this node's challenge `ours`. Returns the other node's challenge if the digest is correct.
 pub(crate) fn check_reply(cookie: &str, ours: u32, message: &[u8]) -> Option<u32> {
     let (theirs, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
     is_same(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))
@@ -182,7 +185,7 @@ pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> 
     message.strip_prefix(b"a").is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
 }
 
-/// Compares in a time that does not depend on where the two differ.
+/// Compares the proof with the digest in constant time.
 fn is_same(proof: &[u8], digest: &[u8; 16]) -> bool {
     let differs = proof.iter().zip(digest).fold(0, |differs, (a, b)| differs | (a ^ b));
     proof.len() == digest.len() && std::hint::black_box(differs) == 0
@@ -213,7 +216,7 @@ mod tests {
 
     #[test]
     fn the_digest_is_that_of_erlang() {
-        // erlang:md5("cookie" ++ "123456").
+        // The result of `erlang:md5("cookie" ++ "123456")`.
         let expected = 0xbc78_69c5_8c4b_0ecb_b67d_96d5_034b_2627_u128;
         assert_eq!(u128::from_be_bytes(digest("cookie", 123_456)), expected);
     }

@@ -8,23 +8,24 @@ use tokio::net::TcpListener;
 
 use super::connect;
 
-/// What the flags of `erl` say about it.
+/// The listening options of a node, as set by the flags of `erl`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listen {
-    /// `-dist_listen false`.
+    /// Whether the node accepts no connections, from `-dist_listen false`.
     pub(crate) is_off: bool,
-    /// `inet_dist_use_interface`.
+    /// The address to listen on, from `inet_dist_use_interface`.
     pub(crate) interface: Option<IpAddr>,
-    /// `inet_dist_listen_min` and `inet_dist_listen_max`.
+    /// The range of ports to try, from `inet_dist_listen_min` and `inet_dist_listen_max`.
     pub(crate) ports: Option<RangeInclusive<u16>>,
-    /// `-erl_epmd_port`: the port of all nodes, which then need no EPMD.
+    /// The fixed port that all nodes use, from `-erl_epmd_port`. Such nodes need no EPMD.
     pub(crate) node_port: Option<u16>,
 }
 
 impl Listen {
-    /// Listens on the first free port. A node whose `host` is on the loopback interface stays there by default.
+    /// Listens on the first free port. If `host` resolves to a loopback address, the node listens only on that address
+    /// by default.
     pub(super) async fn bind(&self, host: &str) -> io::Result<TcpListener> {
-        // A host that does not resolve here may do so elsewhere.
+        // A failed lookup is not an error, because other machines may be able to resolve the host name.
         let loopback = connect::address(host).await.ok().filter(IpAddr::is_loopback);
         let ip = self.interface.or(loopback).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let ports = self.node_port.map(|port| port..=port).or_else(|| self.ports.clone()).unwrap_or(0..=0);

@@ -1,4 +1,5 @@
-//! A node of this process as other parts of the crate use it. It lives as long as its [`Node`](super::Node).
+//! The crate-internal handle to an Erlang node in this process. The node runs as long as its [`Node`](super::Node)
+//! exists.
 
 use std::io;
 use std::net::IpAddr;
@@ -42,7 +43,7 @@ impl Member {
         self.0.lookup.epmd_port
     }
 
-    /// Lets the cluster find nodes whose host has this address.
+    /// Makes the shared EPMD also listen on `ip`, so that the cluster can find nodes whose host has this address.
     pub(crate) async fn admit_host(&self, ip: IpAddr) -> io::Result<()> {
         epmd_server::extend(self.epmd_port(), ip).await
     }
@@ -55,7 +56,8 @@ impl Member {
         Process::new(Arc::clone(&self.0))
     }
 
-    /// The encoded answer of a function about nodes, such as `erlang:nodes/0`. `None` if it is none.
+    /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns `None` if the
+    /// call is not to such a function.
     pub(crate) fn about_nodes(
         &self,
         module: &str,
@@ -66,11 +68,12 @@ impl Member {
     }
 
     pub(crate) async fn connect(&self, node: &str) {
-        // Each later operation connects again, and reports an error.
+        // Ignore a failure here: each later operation tries to connect again, and reports its own error.
         let _ = self.0.connect(&Atom::new(node.to_owned())).await;
     }
 
-    /// Calls a function with an encoded list of arguments. The process `leader` prints its output.
+    /// Calls a function on `node` with an encoded argument list. The function's output goes to the group leader
+    /// `leader`.
     pub(crate) async fn call(
         &self,
         leader: Pid,
@@ -88,7 +91,7 @@ impl Member {
         self.0.spawn(process.pid(), node, ["erpc", "execute_cast"], arguments, false, Some(process.pid().clone()));
     }
 
-    /// Sends an encoded message. It is lost if the node cannot be connected, as in Erlang.
+    /// Sends an encoded message. As in Erlang, the message is silently lost if its node is unreachable.
     pub(crate) async fn send(&self, to: &Pid, message: Vec<u8>) {
         self.route(&to.node, Control::Send { to: to.clone() }, message).await;
     }

@@ -32,7 +32,7 @@ use crate::util::io_thread;
 use crate::util::name;
 use crate::util::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
 
-/// Makes this process a node of an Erlang cluster: a hidden one, to which other nodes connect only on request. OTP's
+/// Makes this process a hidden node of an Erlang cluster. Other nodes connect to a hidden node only on request. OTP's
 /// `net_kernel:start/2`.
 ///
 /// Other nodes can call the `#[remote]` functions of this process, and
@@ -80,7 +80,7 @@ pub fn node() -> NodeOptions {
 pub struct NodeOptions {
     name: Option<String>,
     cookie: Option<String>,
-    /// Nodes that have another cookie, and that cookie.
+    /// Pairs of node name and cookie, for nodes that do not use the default cookie.
     pub(crate) cookies: Vec<(String, String)>,
     pub(crate) listen: Listen,
     epmd_port: Option<u16>,
@@ -92,7 +92,8 @@ impl NodeOptions {
     /// Sets the name: `name@host`, or `name` alone for `name@localhost`. The default is a
     /// [random name](crate::random_name) on `localhost`.
     ///
-    /// The node listens on the loopback interface if its host is there, and on all interfaces otherwise.
+    /// The node listens on the loopback interface if its host resolves to a loopback address, and on all interfaces
+    /// otherwise.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
@@ -105,15 +106,15 @@ impl NodeOptions {
         self
     }
 
-    /// Registers the node with another EPMD on this machine. That of the machine has port 4369. By default, all nodes of
-    /// this process share an EPMD that ends with them.
+    /// Registers the node with the EPMD at this port of the local machine. The machine's standard EPMD uses port 4369.
+    /// By default, all nodes of this process share a private EPMD that stops when the last of them stops.
     pub fn epmd_port(mut self, port: u16) -> Self {
         self.epmd_port = Some(port);
         self
     }
 
-    /// Sets how long a connected node may be silent until it counts as lost, within a quarter. The default is 60 s, and the
-    /// minimum is 4 s. OTP's `net_ticktime`.
+    /// Sets how long a connected node may be silent before it counts as lost. The actual time can differ by a quarter
+    /// of this value. The default is 60 s, and the minimum is 4 s. OTP's `net_ticktime`.
     pub fn ticktime(mut self, ticktime: Duration) -> Self {
         self.ticktime = ticktime;
         self
@@ -167,7 +168,7 @@ impl NodeOptions {
         built_in::serve(&cluster);
         user::serve(&cluster);
         let accepting = listener.map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
-        // A message to a name has a sender.
+        // A message to a registered name needs a sender pid, which this process provides.
         let sender = Process::new(cluster.clone());
         Ok(Node { cluster, sender, accepting, _registration: registration, _epmd: server })
     }
@@ -179,7 +180,8 @@ fn failed(step: &str, error: io::Error) -> Error {
     Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
 }
 
-/// Registers a node with EPMD. Returns `None` if that fails and the node can do without.
+/// Registers a node with EPMD. Returns `None` if the registration fails but the node has a fixed port, and so needs no
+/// EPMD.
 async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     if address.ip().is_loopback() {
@@ -202,7 +204,7 @@ async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(io_thread::spawn(cluster.clone().accept(stream))),
-            // Most likely this process has too few descriptors.
+            // `accept` most likely failed because this process is out of file descriptors, so wait before retrying.
             Err(_) => Deadline::after(ACCEPT_AGAIN).passed().await,
         }
     }
@@ -210,7 +212,7 @@ async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
 
 impl std::fmt::Debug for NodeOptions {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The cookie is a secret.
+        // Omit the cookie, because it is a secret.
         let Self { name, epmd_port, ticktime, .. } = self;
         let mut shown = f.debug_struct("NodeOptions");
         shown.field("name", name).field("epmd_port", epmd_port).field("ticktime", ticktime).finish_non_exhaustive()
@@ -219,7 +221,8 @@ impl std::fmt::Debug for NodeOptions {
 
 /// This process as an Erlang node. [`NodeOptions::start`] creates it.
 ///
-/// The node ends when this is dropped: all its connections and processes end. [`stop`](Self::stop) sends everything first.
+/// Dropping this value stops the node, and ends all its connections and processes. Use [`stop`](Self::stop) to send
+/// queued messages first.
 ///
 /// Operations connect to other nodes as needed, as in Erlang. A process can have several nodes.
 ///
@@ -251,9 +254,9 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Ends the node when other nodes have received what was sent, after 2 s at most. OTP's `net_kernel:stop/0`.
+    /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's `net_kernel:stop/0`.
     pub async fn stop(self) {
-        // A node that does not read loses the rest.
+        // After the timeout, the remaining messages to a node that does not read are discarded.
         let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
     }
 
@@ -262,8 +265,8 @@ impl Node {
         &self.cluster.own.name
     }
 
-    /// The cookie, for nodes that [`Erlang::cluster`](crate::erlang::Erlang::cluster) does not start. On a command line,
-    /// other users can read it.
+    /// Returns the cookie. You need it for nodes that [`Erlang::cluster`](crate::erlang::Erlang::cluster) does not
+    /// start. Note that other users of the machine can read a cookie that is passed on a command line.
     pub fn cookie(&self) -> &str {
         &self.cluster.own.cookie
     }
@@ -273,18 +276,20 @@ impl Node {
         self.cluster.lookup.epmd_port
     }
 
-    /// The names of all nodes at this EPMD, without their host. OTP's `net_adm:names/0`.
+    /// Returns the names, without the host part, of all nodes that are registered with this node's EPMD. OTP's
+    /// `net_adm:names/0`.
     ///
     /// # Errors
-    /// EPMD does not answer.
+    /// Fails if EPMD does not answer.
     pub async fn names(&self) -> Result<Vec<String>, Error> {
         self.cluster.names().await
     }
 
-    /// Connects to a node, unless it is connected. Takes 7 s at most. OTP's `net_kernel:connect_node/1`.
+    /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's `net_kernel:connect_node/1`.
     ///
     /// # Errors
-    /// The node does not run, has another cookie, or refuses. The text says which.
+    /// Fails if the node is not running, has a different cookie, or refuses the connection. The error message names the
+    /// cause.
     pub async fn connect(&self, node: &str) -> Result<(), Error> {
         self.cluster.connect(&Atom::new(node.to_owned())).await
     }
@@ -307,8 +312,8 @@ impl Node {
         process.ask(&node, &Item::Name(Atom::new("net_kernel")), &request, CALL).await.is_ok()
     }
 
-    /// Reports when a node connects and disconnects. If it is not connected now, the first event is
-    /// [`Down`](super::NodeEvent::Down): call [`connect`](Self::connect) before. OTP's `monitor_node/2`.
+    /// Returns a monitor that reports when `node` connects and disconnects. If the node is not connected now, the first
+    /// event is [`Down`](super::NodeEvent::Down), so call [`connect`](Self::connect) first. OTP's `monitor_node/2`.
     ///
     /// ```no_run
     /// use peer::erlang::{self, NodeEvent};
@@ -352,7 +357,7 @@ impl Node {
     /// Calls a function on another node, and does not wait for it. OTP's `erpc:cast/4`.
     ///
     /// # Errors
-    /// The node cannot be connected, or an argument is no term.
+    /// Fails if the node is unreachable, or if an argument cannot be encoded as an Erlang term.
     pub async fn cast(
         &self,
         node: &str,
@@ -367,18 +372,19 @@ impl Node {
         Ok(())
     }
 
-    /// Sends a message to a process. Whether it exists does not matter. OTP's `Pid ! Message`.
+    /// Sends a message to a process. It is not an error if the process does not exist. OTP's `Pid ! Message`.
     ///
     /// # Errors
-    /// The node cannot be connected or does not read, or the message is no term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
     pub async fn send(&self, to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?).await
     }
 
-    /// Sends a message to a process by its name. Whether it exists does not matter. OTP's `{Name, Node} ! Message`.
+    /// Sends a message to the process that is registered as `name`. It is not an error if there is no such process.
+    /// OTP's `{Name, Node} ! Message`.
     ///
     /// # Errors
-    /// The node cannot be connected or does not read, or the message is no term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
     pub async fn send_to_name(&self, node: &str, name: &str, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         if let Some(problem) = term::too_long(name) {
             return Err(Error::new(ErrorKind::BadArg, "sending a message", problem));
@@ -387,10 +393,10 @@ impl Node {
         self.send_encoded(&node, &Item::Name(name), encode(message)?).await
     }
 
-    /// Sends a message to a process alias. An inactive alias drops it. OTP's `Alias ! Message`.
+    /// Sends a message to a process alias. The message is dropped if the alias is inactive. OTP's `Alias ! Message`.
     ///
     /// # Errors
-    /// The node cannot be connected or does not read, or the message is no term.
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
     pub async fn send_to_alias(&self, alias: &Reference, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         let payload = encode(message)?;
         self.cluster.reach(&alias.node).await?;
@@ -425,7 +431,7 @@ mod tests {
     use super::*;
     use crate::util::threads;
 
-    /// The other node has not noticed yet that the first life of a node is over.
+    /// The restarted node connects before the other node has noticed that the first incarnation is gone.
     #[test]
     fn a_node_that_starts_again_replaces_its_old_connection() {
         let test = async {
@@ -434,7 +440,7 @@ mod tests {
             first.connect(stays.name().as_str()).await.unwrap();
             let mut events = stays.monitor_node(first.name().as_str());
 
-            // A second EPMD, so that both lives have the name at the same time.
+            // Use a second EPMD, so that both incarnations can have the same name at the same time.
             let server = epmd_server::start().await.unwrap();
             let [own, other] =
                 [stays.epmd_port(), server.port].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));

@@ -1,5 +1,5 @@
-//! The other nodes: which are connected, and which are about to be. It decides between two nodes that connect to each other
-//! at the same time.
+//! Tracks which other nodes are connected or connecting, and decides which attempt wins when two nodes connect to each
+//! other at the same time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,8 @@ pub(super) struct Peers {
     is_closed: bool,
 }
 
-/// A node that is connected, or about to be, or both: it may have started again before its old connection was lost.
+/// The connection state of another node. It can have both a connection and an attempt, if the node restarted before its
+/// old connection was found to be lost.
 #[derive(Debug, Default)]
 struct Peer {
     connection: Option<Arc<Connection>>,
@@ -32,16 +33,16 @@ struct Peer {
 #[derive(Debug)]
 struct Attempt {
     number: u64,
-    /// Whether this node connects, and not the other one.
+    /// Whether this node initiated the attempt, rather than the other node.
     is_ours: bool,
 }
 
-/// What to do in order to be connected.
+/// What the caller must do next to get a connection to a node.
 #[derive(Debug)]
 pub(super) enum Next {
     Nothing,
     Wait(Waiter),
-    /// Connect. The number belongs to this attempt.
+    /// Open a new connection. The number identifies this attempt.
     Dial(u64, Waiter),
 }
 
@@ -54,7 +55,7 @@ impl Peers {
     /// Begins an attempt to connect, unless the node is connected or about to be.
     pub(super) fn connect(&mut self, node: &Atom) -> Next {
         if self.is_closed {
-            // Its sender is gone, which is an error.
+            // Return a waiter whose sender is already dropped, so that awaiting it fails.
             return Next::Wait(oneshot::channel().1);
         }
         let attempt = self.next_attempt(true);
@@ -72,7 +73,8 @@ impl Peers {
         Next::Dial(number, result)
     }
 
-    /// Answers a node that connects. Returns the number of its attempt, unless its attempt ends here.
+    /// Decides how to answer an incoming connection from `node`. Returns the status, and the attempt number unless the
+    /// attempt is rejected.
     pub(super) fn admit(&mut self, own: &Atom, node: &Atom) -> (Status, Option<u64>) {
         if self.is_closed || own == node {
             return (Status::NotAllowed, None);
@@ -82,7 +84,7 @@ impl Peers {
         let peer = self.nodes.entry(node.clone()).or_default();
         let status = match &peer.attempt {
             _ if peer.connection.is_some() => Status::Alive,
-            // Both nodes compare their names, and come to the same decision.
+            // Both nodes compare the two names, so they agree on which attempt wins.
             Some(Attempt { is_ours: true, .. }) if own.as_str() > node.as_str() => return (Status::Nok, None),
             Some(Attempt { is_ours: true, .. }) => Status::OkSimultaneous,
             _ => Status::Ok,
@@ -91,14 +93,15 @@ impl Peers {
         (status, Some(number))
     }
 
-    /// Whether no other attempt has replaced this one.
+    /// Whether attempt `number` is still the current attempt for `node`.
     pub(super) fn is_current(&self, node: &Atom, number: u64) -> bool {
         let attempt = self.nodes.get(node).and_then(|peer| peer.attempt.as_ref());
         attempt.is_some_and(|attempt| attempt.number == number)
     }
 
-    /// The other node has accepted this attempt, and refuses others until it ends: makes it the current one, even if a
-    /// later attempt of this node has replaced it. Returns false if nothing wants a connection any more.
+    /// Makes attempt `number` the current one, even if a later attempt of this node has replaced it. This is needed
+    /// once the other node has accepted the attempt, because that node refuses other attempts until this one ends.
+    /// Returns false if no outgoing attempt is pending any more.
     pub(super) fn prefer(&mut self, node: &Atom, number: u64) -> bool {
         let attempt = self.nodes.get_mut(node).and_then(|peer| peer.attempt.as_mut());
         let Some(attempt) = attempt.filter(|attempt| attempt.is_ours) else { return false };
@@ -115,7 +118,7 @@ impl Peers {
         peer.attempt = None;
         peer.connection = Some(connection.clone());
         for waiter in peer.waiters.drain(..) {
-            // Fails if nothing waits any more.
+            // The send fails if the waiter has given up, which is harmless.
             let _ = waiter.send(Ok(()));
         }
         true
@@ -129,13 +132,14 @@ impl Peers {
         let Some(peer) = self.nodes.get_mut(node) else { return };
         peer.attempt = None;
         for waiter in peer.waiters.drain(..) {
-            // Fails if nothing waits any more.
+            // The send fails if the waiter has given up, which is harmless.
             let _ = waiter.send(Err(error.clone()));
         }
         self.forget(node);
     }
 
-    /// Removes the connection to a node: only this one, if it is given.
+    /// Removes and returns the connection to `node`. If `only` is given, does so only if `only` is still the current
+    /// connection.
     pub(super) fn take(&mut self, node: &Atom, only: Option<&Arc<Connection>>) -> Option<Arc<Connection>> {
         let peer = self.nodes.get_mut(node)?;
         let is_meant = |connection: &mut Arc<Connection>| only.is_none_or(|only| Arc::ptr_eq(only, connection));
@@ -166,7 +170,7 @@ impl Peers {
         names
     }
 
-    /// Closes all connections, and admits no other.
+    /// Closes all connections, and refuses new ones.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
         for (_, peer) in self.nodes.drain() {

@@ -20,8 +20,9 @@ use crate::util::timeouts::{self, Deadline};
 
 /// A process of an Erlang [`Node`](super::Node): other nodes can send it messages, link to it and monitor it.
 ///
-/// [`Node::process`](super::Node::process) creates it. It ends with the reason `normal` when it is dropped. Unlike a process
-/// of Erlang, it does not end with its links: it receives their exits as [`Signal`]s, as with `trap_exit`.
+/// [`Node::process`](super::Node::process) creates a process, and dropping it ends it with the reason `normal`. Unlike
+/// an ordinary Erlang process, it does not exit when a linked process exits. Instead it receives a [`Signal`], as with
+/// `trap_exit`.
 ///
 /// ```
 /// use peer::erlang::{self, Atom, Pid};
@@ -41,11 +42,11 @@ pub struct Process {
     cluster: Arc<Cluster>,
     pid: Pid,
     events: UnboundedReceiver<Event>,
-    /// Events that arrived while the caller waited for others.
+    /// Events that arrived while the caller was waiting for a different kind of event.
     held: VecDeque<Event>,
 }
 
-/// The end of a process that another one is linked to or monitors.
+/// A notification that a linked or monitored process has exited.
 ///
 /// ```
 /// use peer::erlang::{self, Atom, Signal, Term};
@@ -62,18 +63,19 @@ pub struct Process {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Signal {
-    /// A linked process has ended, or has sent an exit. OTP's `{'EXIT', From, Reason}`.
+    /// A linked process has exited, or a process has sent an exit signal. OTP's `{'EXIT', From, Reason}`.
     Exit {
-        /// The other process.
+        /// The process that exited or sent the signal.
         from: Pid,
-        /// Why it ended. `noconnection` if its node is lost.
+        /// The exit reason. It is `noconnection` if the connection to the process's node was lost.
         reason: Term,
     },
     /// A monitored process has ended. OTP's `{'DOWN', Reference, process, _, Reason}`.
     Down {
-        /// What [`Process::monitor`] returned.
+        /// The reference that [`Process::monitor`] returned.
         reference: Reference,
-        /// Why it ended. `noproc` if there was no such process, and `noconnection` if its node is lost.
+        /// The exit reason. It is `noproc` if the process did not exist, and `noconnection` if the connection to its
+        /// node was lost.
         reason: Term,
     },
 }
@@ -90,10 +92,10 @@ impl Process {
         &self.pid
     }
 
-    /// Gives the process a name on this node. It can have several. OTP's `register/2`.
+    /// Registers the process under `name` on this node. A process can have several names. OTP's `register/2`.
     ///
     /// # Errors
-    /// Another process of this node has the name ([`is_name_in_use`](Error::is_name_in_use)).
+    /// Fails if another process of this node has the name ([`is_name_in_use`](Error::is_name_in_use)).
     pub fn register(&self, name: &str) -> Result<(), Error> {
         if self.cluster.table.lock().register(Atom::new(name.to_owned()), &self.pid) {
             return Ok(());
@@ -105,8 +107,8 @@ impl Process {
     /// Waits for the next message.
     ///
     /// # Errors
-    /// No message arrives within `timeout`, or it is not a `T` ([`is_codec`](Error::is_codec)). Then it is lost: receive a
-    /// [`Term`] where messages have several shapes.
+    /// Fails if no message arrives within `timeout`, or if the message is not a `T` ([`is_codec`](Error::is_codec)). A
+    /// message that is not a `T` is lost, so receive a [`Term`] if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
         let message = self.message(Deadline::of_user(timeout)).await.ok_or_else(|| self.silent(timeout, "message"))?;
         self.decode(&message)
@@ -116,7 +118,7 @@ impl Process {
     /// stay in the mailbox. [`Caller`] has an example.
     ///
     /// # Errors
-    /// No call arrives within `timeout`, or its request is not a `T` ([`is_codec`](Error::is_codec)).
+    /// Fails if no call arrives within `timeout`, or if its request is not a `T` ([`is_codec`](Error::is_codec)).
     pub async fn receive_call<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<(Caller, T), Error> {
         let is_call = |event: &Event| match event {
             Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
@@ -131,7 +133,7 @@ impl Process {
     /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
     ///
     /// # Errors
-    /// The node cannot be connected, or the answer is no term.
+    /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang term.
     pub async fn reply<T: Serialize + ?Sized>(&self, caller: &Caller, answer: &T) -> Result<(), Error> {
         let reply = caller.reply(&self.pid, &encode(answer)?);
         self.cluster.reach(&reply.node).await?;
@@ -147,10 +149,10 @@ impl Process {
         })
     }
 
-    /// Waits for the end of a process that this one is linked to or monitors.
+    /// Waits until a linked or monitored process exits.
     ///
     /// # Errors
-    /// None ends within `timeout`.
+    /// Fails if no signal arrives within `timeout`.
     pub async fn signal(&mut self, timeout: Duration) -> Result<Signal, Error> {
         let is_signal = |event: &Event| matches!(event, Event::Exit { .. } | Event::Down { .. });
         let event = self.next(Deadline::of_user(timeout), is_signal).await;
@@ -174,11 +176,11 @@ impl Process {
         self.error(ErrorKind::Timeout, format!("no {what} within {}", timeouts::display(timeout)))
     }
 
-    /// Links this process with another one, on any node. If the other one ends, this one receives [`Signal::Exit`], and the
-    /// other way round. OTP's `link/1`.
+    /// Links this process to `other`, which can be on any node. If `other` exits, this process receives
+    /// [`Signal::Exit`]. If this process exits, `other` receives an exit signal. OTP's `link/1`.
     ///
     /// # Errors
-    /// The node cannot be connected.
+    /// Fails if the node of `other` is unreachable.
     pub async fn link(&self, other: &Pid) -> Result<(), Error> {
         self.cluster.reach(&other.node).await?;
         let sent = self.cluster.table.lock().link(&self.pid, other);
@@ -192,19 +194,19 @@ impl Process {
         self.cluster.route(sent);
     }
 
-    /// Monitors another process, on any node. When it ends, this one receives [`Signal::Down`] with the returned reference.
-    /// OTP's `monitor/2`.
+    /// Monitors `other`, which can be on any node. When `other` exits, this process receives [`Signal::Down`] with the
+    /// returned reference. OTP's `monitor/2`.
     ///
     /// # Errors
-    /// The node cannot be connected.
+    /// Fails if the node of `other` is unreachable.
     pub async fn monitor(&self, other: &Pid) -> Result<Reference, Error> {
         self.watch(&other.node, Item::Pid(other.clone())).await
     }
 
-    /// As [`monitor`](Self::monitor), by the name of the process on its node.
+    /// Like [`monitor`](Self::monitor), but identifies the process by its registered name on `node`.
     ///
     /// # Errors
-    /// The node cannot be connected.
+    /// Fails if `node` is unreachable.
     pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
         self.watch(&Atom::new(node.to_owned()), Item::Name(Atom::new(name.to_owned()))).await
     }
@@ -214,7 +216,8 @@ impl Process {
         Ok(self.watch_connected(node, item))
     }
 
-    /// Monitors without connecting. If the node is not connected, the `Down` follows the messages that have arrived.
+    /// Monitors `item` without connecting to `node`. If the node is not connected, a `Down` event is queued after the
+    /// messages that have already arrived.
     pub(crate) fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
         let reference = self.cluster.table.lock().watch(&self.pid, node, item.clone());
         let control = Control::Monitor { from: self.pid.clone(), item, reference: reference.clone() };
@@ -222,17 +225,17 @@ impl Process {
         reference
     }
 
-    /// Ends a monitor. A signal that has arrived already stays. OTP's `demonitor/1`.
+    /// Removes a monitor. A signal that has already arrived is not discarded. OTP's `demonitor/1`.
     pub fn demonitor(&self, reference: &Reference) {
         let sent = self.cluster.table.lock().demonitor(&self.pid, reference);
         self.cluster.route(sent);
     }
 
-    /// Sends an exit to another process, which ends unless it traps exits. The reason `kill` ends every process. OTP's
-    /// `exit/2`.
+    /// Sends an exit signal to another process, which exits unless it traps exits. The reason `kill` cannot be trapped.
+    /// OTP's `exit/2`.
     ///
     /// # Errors
-    /// The node cannot be connected, or the reason is no term.
+    /// Fails if the node of `other` is unreachable, or if the reason cannot be encoded as an Erlang term.
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
         let reason = encode(reason)?;
         self.cluster.reach(&other.node).await?;
@@ -244,7 +247,7 @@ impl Process {
     /// Ends this process. Its links and monitors receive the reason. OTP's `exit/1`.
     ///
     /// # Errors
-    /// The reason is no term.
+    /// Fails if the reason cannot be encoded as an Erlang term.
     pub fn end<T: Serialize + ?Sized>(self, reason: &T) -> Result<(), Error> {
         self.cluster.end(&self.pid, &encode(reason)?);
         Ok(())
@@ -258,8 +261,8 @@ impl Process {
         }
     }
 
-    /// Waits for the next event that is `wanted`. Others stay for later. Returns `None` after the deadline, and if the
-    /// process has ended.
+    /// Waits for the next event for which `wanted` returns true, and keeps other events for later calls. Returns `None`
+    /// if the deadline passes or the process has ended.
     pub(crate) async fn next(&mut self, deadline: Deadline, wanted: impl Fn(&Event) -> bool) -> Option<Event> {
         if let Some(at) = self.held.iter().position(&wanted) {
             return self.held.remove(at);
@@ -316,7 +319,7 @@ impl Drop for Process {
     }
 }
 
-/// A value as a term.
+/// Encodes a serde value as an Erlang term.
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     term::append(value, &mut bytes).map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem))?;

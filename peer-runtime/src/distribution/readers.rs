@@ -1,7 +1,7 @@
 //! The two threads that read a connection to another node.
 //!
-//! The thread that reads a call also runs it, which saves the wake-up of another thread. Only one of the two runs a call
-//! at a time, so the other one can always read.
+//! The thread that reads a call also runs it, which avoids waking another thread. Only one of the two threads runs a
+//! call at a time, so the other thread can always read.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -18,7 +18,8 @@ use crate::util::threads;
 /// How many bytes are read at once.
 const CHUNK: usize = 64 << 10;
 
-/// Takes what has arrived. An error ends the connection, and says why.
+/// A callback that consumes received bytes. If it returns an error, the connection is closed with that text as the
+/// reason.
 pub(super) type Consumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 thread_local! {
@@ -31,7 +32,8 @@ pub(crate) fn may_defer() -> bool {
     MAY_DEFER.get()
 }
 
-/// Runs `call` on this thread, after it has handled all that it has read. [`may_defer`] must be true.
+/// Schedules `call` to run on this thread, after the thread has handled all the data that it has read. [`may_defer`]
+/// must be true.
 pub(crate) fn defer(call: Box<dyn FnOnce()>) {
     MAY_DEFER.set(false);
     DEFERRED.set(Some(call));
@@ -40,7 +42,7 @@ pub(crate) fn defer(call: Box<dyn FnOnce()>) {
 struct Readers {
     stream: Arc<TcpStream>,
     arrivals: Arrivals,
-    /// With the sender of the reason for the end. `None` after the end.
+    /// The consumer, and the channel that reports why the connection ended. `None` after the connection has ended.
     consumer: Mutex<Option<(Consumer, oneshot::Sender<String>)>>,
     /// Held by the thread that runs a call.
     busy: Mutex<()>,
@@ -79,7 +81,8 @@ impl Readers {
         }
     }
 
-    /// Reads once. Returns the number of bytes, or `None` at the end.
+    /// Reads once, and passes the bytes to the consumer. Returns the number of bytes, or `None` if the connection has
+    /// ended.
     fn consume(&self, chunk: &mut [u8]) -> Option<usize> {
         let mut state = self.consumer.lock();
         let (consumer, _) = state.as_mut()?;
@@ -92,7 +95,7 @@ impl Readers {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Some(0),
             Err(error) => error.to_string(),
         };
-        // Fails if the connection has ended for another reason.
+        // The send fails if the connection has already ended for another reason.
         let _ = state.take()?.1.send(why);
         None
     }

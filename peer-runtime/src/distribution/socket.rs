@@ -1,13 +1,13 @@
-//! Whole messages of the protocols of EPMD and of the handshake: each has its length in two bytes before it.
+//! Reads and writes the messages of the EPMD protocol and the handshake. Each message has a two-byte length prefix.
 
 use std::io;
 
 use tokio::net::TcpStream;
 
-/// The longest message, in bytes. A name of 255 characters has up to 1020.
+/// The maximum message size, in bytes. It leaves room for a node name of 255 characters, which needs up to 1020 bytes.
 const LONGEST: usize = 2048;
 
-/// Fills `bytes`. Fails at the end of the connection.
+/// Reads exactly `bytes.len()` bytes. Fails if the connection closes first.
 pub(super) async fn fill(stream: &TcpStream, bytes: &mut [u8]) -> io::Result<()> {
     let mut filled = 0;
     while filled < bytes.len() {
@@ -60,7 +60,7 @@ pub(super) async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Resul
     Ok(())
 }
 
-/// Writes a message of at most [`LONGEST`] bytes, with its length.
+/// Writes a message of at most [`LONGEST`] bytes, preceded by its length.
 pub(super) async fn write(stream: &TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(|_| io::Error::other("the name is too long"))?;
     write_all(stream, &[&length.to_be_bytes()[..], message].concat()).await

@@ -1,5 +1,5 @@
-//! The processes of this node: their names, links and monitors. It does no I/O: each change returns the control messages
-//! that it causes.
+//! The table of this node's processes, with their names, links and monitors. The table does no I/O: each change returns
+//! the control messages that must be sent.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,11 +11,11 @@ use crate::term::reader::Reader;
 use crate::term::{Atom, Pid, Reference};
 use crate::util::buffers;
 
-/// What a process receives. The terms are encoded, without their version.
+/// An event that a process receives. The terms are encoded without the version byte.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     Message(Vec<u8>),
-    /// A linked process has ended, or another one has sent an exit.
+    /// A linked process has exited, or a process has sent an exit signal.
     Exit {
         from: Pid,
         reason: Vec<u8>,
@@ -26,13 +26,13 @@ pub(crate) enum Event {
         item: Item,
         reason: Vec<u8>,
     },
-    /// A requested process runs. Its end is a [`Event::Down`].
+    /// The process of a spawn request has started. Its exit arrives later as an [`Event::Down`].
     Spawned {
         request: Reference,
     },
 }
 
-/// A control message for a node, which can be this one.
+/// An outgoing control message with its destination node, which can be the local node.
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) node: Atom,
@@ -41,7 +41,7 @@ pub(super) struct Sent {
 }
 
 impl Sent {
-    /// A message for the node of `pid`.
+    /// Creates a message that is addressed to the node on which `pid` runs.
     pub(super) fn new(pid: &Pid, control: Control, payload: Vec<u8>) -> Self {
         Self { node: pid.node.clone(), control, payload }
     }
@@ -51,11 +51,12 @@ impl Sent {
 struct Process {
     inbox: UnboundedSender<Event>,
     links: HashSet<Pid>,
-    /// The unlinks that the other process has not acknowledged, with their numbers.
+    /// The ID of each unlink request that the other process has not yet acknowledged.
     unlinks: HashMap<Pid, u64>,
-    /// The processes that monitor this one, and how they named it.
+    /// The processes that monitor this process, each with the pid or name by which it referred to this process.
     watchers: HashMap<Reference, (Pid, Item)>,
-    /// What this process monitors. A process that is requested and does not run yet has an empty name.
+    /// The processes that this process monitors. A process whose spawn request is still pending is recorded with an
+    /// empty name.
     watched: HashMap<Reference, (Atom, Item)>,
 }
 
@@ -67,7 +68,7 @@ pub(super) struct Table {
     last_reference: u64,
     processes: HashMap<(u32, u32), Process>,
     names: HashMap<Atom, (u32, u32)>,
-    /// The node has stopped: it gets no more processes.
+    /// Whether the node has stopped. No new processes are added after that.
     is_closed: bool,
 }
 
@@ -81,7 +82,8 @@ impl Table {
     pub(super) fn create(&mut self, inbox: UnboundedSender<Event>) -> Pid {
         self.last_process += 1;
         let number = self.last_process;
-        // The lower half changes first. Both halves have 32 bits between nodes since OTP 24.
+        // Split the counter into `id` (low half) and `serial` (high half). Since OTP 24, both have 32 bits in the
+        // distribution protocol.
         #[expect(clippy::cast_possible_truncation, reason = "it splits the number")]
         let (id, serial) = (number as u32, (number >> 32) as u32);
         if !self.is_closed {
@@ -94,7 +96,7 @@ impl Table {
     pub(super) fn reference(&mut self) -> Reference {
         self.last_reference += 1;
         let number = self.last_reference;
-        // The first number has 18 bits.
+        // The first number of an Erlang reference holds only 18 bits.
         let parts = [number & 0x3_ffff, (number >> 18) & 0xffff_ffff, number >> 50];
         let numbers = parts.iter().map(|part| u32::try_from(*part).unwrap_or_default()).collect();
         Reference { node: self.node.clone(), creation: self.creation, numbers }
@@ -130,10 +132,10 @@ impl Table {
         }
     }
 
-    /// Delivers an event. Fails if the process has ended.
+    /// Delivers an event to a process. The event is dropped if the process has ended.
     fn deliver(&mut self, pid: &Pid, event: Event) {
         if let Some(process) = self.find(pid) {
-            // Fails if nothing receives its events: a process that runs one function.
+            // The send fails for a process that only runs one function, because nothing reads its inbox.
             let _ = process.inbox.send(event);
         }
     }
@@ -152,7 +154,8 @@ impl Table {
                     let exit = Control::LinkExit { from: to, to: from.clone() };
                     return vec![Sent::new(&from, exit, atom("noproc"))];
                 };
-                // Otherwise our unlink is still on its way, and removes this link at the other end.
+                // Ignore the link if our unlink request is still in flight, because that request will remove the link
+                // on the other side.
                 if !process.unlinks.contains_key(&from) {
                     process.links.insert(from);
                 }
@@ -197,7 +200,7 @@ impl Table {
                     process.unlinks.remove(&from);
                 }
             }
-            // The node starts processes, and they have no aliases.
+            // The table handles neither: `Cluster` handles spawn requests, and local processes have no aliases.
             Control::Spawn(_) | Control::SendToAlias { .. } => {}
         }
         Vec::new()
@@ -219,7 +222,7 @@ impl Table {
                 *item = Item::Pid(pid);
                 self.deliver(&to, Event::Spawned { request });
             }
-            // The process that asked has ended.
+            // The process that sent the spawn request has ended, so remove its monitor.
             (None, Ok(pid)) => {
                 let demonitor = Control::Demonitor { from: to, item: Item::Pid(pid.clone()), reference: request };
                 return vec![Sent::new(&pid, demonitor, Vec::new())];
@@ -241,7 +244,7 @@ impl Table {
     }
 
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
-        // Any number that no other pending unlink of these processes has.
+        // The unlink ID only has to differ from the IDs of other pending unlinks between these processes.
         self.last_reference += 1;
         let id = self.last_reference;
         let Some(process) = self.find(pid) else { return Vec::new() };
@@ -287,7 +290,8 @@ impl Table {
         exits.chain(downs).chain(others).collect()
     }
 
-    /// Delivers what the loss of a node means for links and monitors.
+    /// Handles the loss of `node`: every link and monitor to a process on that node fires with the reason
+    /// `noconnection`.
     pub(super) fn lose(&mut self, node: &Atom) {
         for process in self.processes.values_mut() {
             process.watchers.retain(|_, (watcher, _)| watcher.node != *node);
@@ -298,13 +302,13 @@ impl Table {
             let downs =
                 watched.map(|(reference, (_, item))| Event::Down { reference, item, reason: atom("noconnection") });
             for event in exits.chain(downs) {
-                // Fails if nothing receives its events.
+                // The send fails if nothing reads the process's inbox, which is harmless.
                 let _ = process.inbox.send(event);
             }
         }
     }
 
-    /// Ends all processes without a word.
+    /// Removes all processes without notifying their links and monitors.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
         self.processes.clear();
@@ -312,12 +316,12 @@ impl Table {
     }
 }
 
-/// An atom has several encodings.
+/// Whether `term` is the atom `name`. The term is decoded first, because an atom has several encodings.
 fn is_atom(term: &[u8], name: &str) -> bool {
     Reader::new(term).atom().is_ok_and(|atom| atom == name)
 }
 
-/// The message that ends a monitor, unless it is for a process that does not run yet.
+/// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not been spawned yet.
 fn stop_watching(pid: &Pid, reference: Reference, (node, item): (Atom, Item)) -> Option<Sent> {
     let is_known = item != Item::Name(Atom::new(""));
     let control = Control::Demonitor { from: pid.clone(), item, reference };
@@ -359,7 +363,7 @@ mod tests {
             ]
         );
         assert_eq!(table.whereis(&Atom::new("name")), None);
-        // Now there is no such process.
+        // The process has ended, so a new link fails with `noproc`.
         let sent = table.receive(Control::Link { from: other(1), to: pid }, Vec::new());
         assert_eq!(sent[0].payload, atom("noproc"));
     }

@@ -1,4 +1,4 @@
-//! The process `user`, which prints what functions print that this node has called on others.
+//! The `user` process, which prints the output of functions that this node calls on other nodes.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use crate::term::{self, Atom, Pid, Term};
 use crate::util::io_thread;
 use crate::util::timeouts::{CALL, Deadline};
 
-/// Starts the process.
+/// Starts the `user` process.
 pub(super) fn serve(cluster: &Arc<Cluster>) {
     let mut process = Process::new(Arc::clone(cluster));
-    // Called once, and no other process has the name yet.
+    // Neither call can fail: this function runs once per node, and no other process has the name yet.
     let _ = (process.register("user"), cluster.user.set(process.pid().clone()));
     let weak = Arc::downgrade(cluster);
     io_thread::spawn(async move {
-        // Ends with the node, which closes all processes.
+        // The loop ends when the node stops, because stopping removes all processes.
         while let Some(event) = process.next(Deadline::at(None), |_| true).await {
             let Some(cluster) = weak.upgrade() else { return };
             if let Event::Message(message) = event
@@ -38,7 +38,7 @@ pub(super) fn serve(cluster: &Arc<Cluster>) {
     });
 }
 
-/// The sender of an I/O request, its reference, and what it asks for.
+/// Splits an `io_request` message into its sender, its reference and the request itself.
 fn parts(message: &[u8]) -> Option<(Pid, &[u8], &[u8])> {
     let mut parts = Reader::new(message);
     parts.tuple().ok()?;
@@ -47,7 +47,7 @@ fn parts(message: &[u8]) -> Option<(Pid, &[u8], &[u8])> {
     Some((from, parts.skip().ok()?, parts.rest()))
 }
 
-/// The encoded answer to an I/O request. There is no input.
+/// Serves an I/O request, and returns the encoded reply. Requests for input get `eof`.
 async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
     let text = match Printed::of(request) {
         Some(Printed::Text(chars)) => term::characters(chars),
@@ -83,7 +83,8 @@ async fn answer(cluster: &Arc<Cluster>, from: &Pid, request: &[u8]) -> Vec<u8> {
         }
     };
     let Some(text) = text else { return tuple(&[&atom("error"), &atom("badarg")]) };
-    // Its reader may be slow. Fails if standard output is closed.
+    // Print on a blocking thread, because the reader of standard output may be slow. The write fails if standard output
+    // is closed.
     let print = move || {
         let mut output = std::io::stdout().lock();
         output.write_all(text.as_bytes()).and_then(|()| output.flush())
