@@ -1,6 +1,6 @@
-//! The test harness. Of `declare` <- `outcome` <- `event` <- `plan` <- `run`, each module imports only those to its
-//! left. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test` serves the tests that
-//! libtest runs itself, and `ending` concludes what outlives the tests.
+//! The test harness. In the chain `declare` <- `outcome` <- `event` <- `plan` <- `run`, each module imports only the
+//! modules to its left. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test`
+//! supports the tests that libtest runs itself, and `ending` cleans up at process exit.
 
 #[cfg(feature = "harness")]
 mod bundle;

@@ -1,4 +1,4 @@
-//! `peer::main!()`: from the command line to the exit status.
+//! The implementation of `peer::main!()`: parses the command line, runs the tests and returns the exit status.
 
 use std::process::ExitCode;
 
@@ -44,7 +44,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Does what the arguments ask for. The error says why no test started, with the exit status for that.
+/// Does what the command line asks for. An error holds the reasons why no test was started, and the exit status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let read = Arguments::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
     let Some(arguments) = read else { return Ok(conclude(&Summary::default(), report::print(&args::help()))) };
@@ -71,7 +71,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     failure::observe(scope::settle_test);
     quit::watch();
     ending::arm();
-    // No plain test runs here, so every other thread belongs to a test or a hook.
+    // This harness runs no plain `#[test]`, so every thread except this one belongs to a test or a hook.
     scope::mark_thread_of_test();
     let cancel = Cancel::default();
     if let Err(error) = signals::watch(&cancel) {
@@ -101,7 +101,8 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     Ok(conclusion)
 }
 
-/// An interrupt, and a report that could not be written, each count as a failure.
+/// Converts the summary into a `Conclusion`. An interrupt counts as a failure, and so does a report that could not be
+/// written.
 fn conclude(summary: &Summary, is_written: bool) -> Conclusion {
     Conclusion {
         num_passed: summary.passed as u64,

@@ -1,4 +1,5 @@
-//! The exit of a test executable: ends the peers that have outlived their tests, and concludes the plain tests.
+//! Runs when a test executable exits: stops the peers that have outlived their tests, and reports the results of plain
+//! tests.
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -14,18 +15,18 @@ use crate::scope::{self, Scope};
 use crate::util::mutex::Mutex;
 use crate::util::{io_thread, threads};
 
-/// The id of the process whose exit is watched, or 0. In a forked child the id differs.
+/// The id of the process that installed the exit handler, or 0. A forked child has another id, so it skips the handler.
 static WATCHED: AtomicU32 = AtomicU32::new(0);
 
-/// Whether a peer has crashed in a way that no test can be failed for.
+/// Whether a peer has crashed and the crash cannot be attributed to a test, so that the whole run must fail.
 static HAS_CRASH: AtomicBool = AtomicBool::new(false);
 
 static HAS_FAILED_TEST: AtomicBool = AtomicBool::new(false);
 
-/// The scopes of the plain tests that run. Some are left at the exit only if a test calls `exit`.
+/// The scopes of the plain tests that are running. At process exit, the list is empty unless a test has called `exit`.
 static PLAIN_TESTS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
-/// Watches the exit of this process. Further calls do nothing.
+/// Installs the exit handler for this process. Further calls do nothing.
 pub(super) fn arm() {
     if WATCHED.swap(std::process::id(), Ordering::SeqCst) == 0 {
         scope::let_harness_end();
@@ -33,7 +34,7 @@ pub(super) fn arm() {
     }
 }
 
-/// Makes this process exit with a failure, for a crash that the caller prints.
+/// Makes this process exit with a failure status because of a crash. The caller must print the crash.
 pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
@@ -55,7 +56,8 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
     if WATCHED.load(Ordering::SeqCst) != std::process::id() {
         return;
     }
-    // This thread has lost its thread-locals. Without another one, the keeper still ends all peers.
+    // The exiting thread has already lost its thread-locals, so clean up on a new thread. If that thread cannot be
+    // started, the keeper still kills all peers.
     let has_late_crash = scope::end_by_harness(|| {
         threads::run_apart("peer-exit", move || conclude(status));
     });
@@ -66,13 +68,13 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
 
 fn conclude(status: c_int) {
     let seems_failed = HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
-    // The portable back end does not learn the status.
+    // The portable back end does not receive the exit status, so it relies on the recorded test failures.
     let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);
     let remaining = scope::remaining_scopes();
     let stop = |scope: Scope| io_thread::run(async move { scope.stop_survivors().await });
-    // All at once.
+    // Start all stops before waiting for any of them, so that they run concurrently.
     for stopped in remaining.iter().cloned().map(stop).collect::<Vec<_>>() {
         threads::block_on(stopped);
     }
@@ -87,7 +89,7 @@ fn conclude(status: c_int) {
     }
 }
 
-/// Prints the crashes that no test has learned of.
+/// Prints the crashes that no test has observed.
 fn report_crashes(scope: &Scope) {
     for exit in scope.incidents().unknown_unlinked_crashes() {
         report::print_note("", &Note::Caveat(format!("{exit}; it is not linked to a test")));

@@ -11,10 +11,11 @@ use crate::diag::leak::Leak;
 use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
 
-/// How many bytes of output may wait to be shown. Further lines are dropped, so that a stuck reader blocks no test.
+/// The maximum number of bytes of output that may be queued for display. Further lines are dropped, so that a stuck
+/// reader cannot block a test.
 const OUTPUT_QUEUE: usize = 16 << 20;
 
-/// A test or a hook. A hook has a result only if it did not pass.
+/// Whether a unit is a test or a hook. A result is reported for a hook only if the hook did not pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnitKind {
     Test,
@@ -28,30 +29,31 @@ pub(crate) struct Running {
     pub(crate) name: String,
     pub(crate) kind: UnitKind,
     pub(crate) since: Instant,
-    /// Owns the nodes of the attempt.
+    /// The scope that owns the nodes of the attempt.
     pub(crate) scope: Scope,
 }
 
 /// The result of one round of a test, or of a hook that did not pass.
 pub(crate) struct Finished {
     pub(crate) name: String,
-    /// `None` for a hook, and for a plain test.
+    /// The declaration of the test. `None` for a hook and for a plain test.
     pub(crate) test: Option<&'static Test>,
-    /// Whether it is a plain `#[test]`, which libtest runs itself.
+    /// Whether the test is a plain `#[test]`, which libtest runs itself.
     pub(crate) is_plain: bool,
     pub(crate) verdict: Verdict,
-    /// All attempts; empty if it did not run. Earlier ones have no peers, and only the end of their output.
+    /// All attempts, or none if the test did not run. Attempts before the last one keep no peers, and only the end of
+    /// their output.
     pub(crate) attempts: Vec<AttemptOutcome>,
-    /// Counts from 1.
+    /// The number of this round, starting at 1.
     pub(crate) round: u32,
-    /// 1 without a `repeat`.
+    /// The maximum number of rounds. It is 1 without `repeat`.
     pub(crate) rounds: u32,
     /// How many tests of the run have a result by now.
     pub(crate) done: usize,
 }
 
 impl Finished {
-    /// A result with a single round.
+    /// Creates the result of a test or a hook that has a single round.
     pub(crate) fn new(
         name: &str,
         test: Option<&'static Test>,
@@ -65,7 +67,8 @@ impl Finished {
         if self.test.is_some() { UnitKind::Test } else { UnitKind::Hook }
     }
 
-    /// The attempt that decides: the last one that was not skipped, or the last one.
+    /// The attempt that determines the verdict: the last attempt that was not skipped, or the very last attempt if all
+    /// were skipped.
     pub(crate) fn decisive(&self) -> Option<&AttemptOutcome> {
         let skipped =
             |attempt: &&AttemptOutcome| attempt.problem.as_ref().is_some_and(super::outcome::Problem::is_skip);
@@ -77,15 +80,15 @@ impl Finished {
 pub(crate) enum Note {
     /// The peers of a test or a group leaked a process, which was killed.
     Leaked(Leak),
-    /// A pass proves less than it seems to. Even nextest shows this line.
+    /// A warning that a passing result proves less than it seems to. This note is shown even under nextest.
     Caveat(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
-    /// A blocked thread of a test or of a group's hooks was abandoned.
+    /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
     Blocked(Blocked),
     /// SIGINT and SIGTERM cannot be watched.
     SignalsNotWatched(String),
-    /// A step of work that takes long, such as shrinking.
+    /// A progress message from a long operation, such as shrinking.
     #[cfg_attr(not(feature = "faults"), expect(dead_code, reason = "nothing is shrunk"))]
     Progress(String),
     /// Any other problem that fails no test, such as a panic in the background.
@@ -97,10 +100,10 @@ pub(crate) enum Note {
 pub(crate) struct Summary {
     pub(crate) passed: usize,
     pub(crate) failed: usize,
-    /// Ignored or skipped.
+    /// The number of tests that were ignored or skipped.
     pub(crate) ignored: usize,
     pub(crate) filtered: usize,
-    /// Passed on a retry. `passed` counts them, too.
+    /// The number of tests that passed on a retry. They are also counted in `passed`.
     pub(crate) flaky: usize,
     pub(crate) interrupted: bool,
     /// Tests that did not start because of an interrupt. No other field counts them.
@@ -125,11 +128,11 @@ impl Summary {
 
 /// Something that happens in a run.
 pub(crate) enum Event {
-    /// The run starts. Each of its `tests` may run several times.
+    /// The run starts. `tests` is the number of tests, each of which may run several times.
     RunStarted { tests: usize, seed: Option<u64>, slots: u32 },
     /// An attempt starts.
     UnitStarted { running: Arc<Running>, attempt: u32 },
-    /// A hook passed, so it has no result.
+    /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
     /// A test or a hook has been waiting for a long time for slots that other runs hold.
     UnitWaiting { name: String, kind: UnitKind, wait: Wait },
@@ -139,20 +142,22 @@ pub(crate) enum Event {
     OutputDropped { lines: usize },
     /// A note about the test, hook or group `name`, or about the run if `name` is empty.
     Noted { name: String, note: Note },
-    /// The first interrupt.
+    /// The run was interrupted for the first time.
     Interrupted,
-    /// An attempt of a test failed, and another one follows. Holds only this attempt, with all its evidence.
+    /// An attempt of a test failed, and the test will be retried. The value holds only the failed attempt, with all its
+    /// evidence.
     Retried(Box<Finished>),
     /// A round of a test has a result, or a hook did not pass.
     UnitFinished(Box<Finished>),
     /// The last event of a run.
     RunFinished(Summary),
-    /// A test calls `exit` while these tests and hooks run. The reporter answers on `printed`, or drops it, once it has
-    /// written the reports.
+    /// A test has called `exit` while the tests and hooks in `running` were running. Once the reporter has written the
+    /// reports, it sends on `printed` or drops that sender.
     ProcessExits { running: Vec<String>, printed: mpsc::SyncSender<()> },
 }
 
-/// Sends events. A closed receiver is no error: the run goes on without reports.
+/// The sending side of the event queue. If the receiver is closed, events are discarded and the run continues without
+/// reports.
 #[derive(Clone)]
 pub(crate) struct EventSink {
     sender: mpsc::Sender<Event>,
@@ -171,7 +176,7 @@ pub(crate) struct Events {
     output: Arc<OutputQueue>,
 }
 
-/// A queue of events.
+/// Creates an event queue, and returns its sending and receiving sides.
 pub(crate) fn events() -> (EventSink, Events) {
     let (sender, receiver) = mpsc::channel();
     let output = Arc::<OutputQueue>::default();

@@ -13,21 +13,23 @@ use crate::origin::Footprint;
 use crate::os;
 use crate::util::setting;
 
-/// Copies core files into bundles. They contain the environment, with the secrets of a job.
+/// The environment variable that enables copying core files into bundles. Copying is opt-in because a core file
+/// contains the process environment, including the secrets of a CI job.
 pub(super) const COPY: &str = "PEER_DUMP_CORES";
-/// The notes of a core file follow its program headers, within this many bytes.
+/// How many leading bytes of a core file are searched for its ELF notes, which follow the program headers.
 const HEAD: u64 = 4 << 20;
 
 pub(crate) struct Core {
     pub(crate) node: String,
     pub(crate) path: Option<PathBuf>,
     program: PathBuf,
-    /// The command that opens it, or why there is none.
+    /// The debugger command that opens the core file, or the reason why there is no core file.
     pub(crate) command: Result<String, String>,
 }
 
 impl Core {
-    /// Returns `None` if the end of the node dumps no core. `seen` are core files in the directories of the test.
+    /// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that dumps core. `seen`
+    /// lists the core files that were already found in the test's directories.
     pub(crate) fn of(node: &Footprint, seen: &[PathBuf]) -> Option<Self> {
         let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
         let pid = node.pid.filter(|_| dumps)?;
@@ -44,11 +46,11 @@ impl Core {
         Some(Self { node: node.name.clone(), path, program, command })
     }
 
-    /// Copies the file and its executable to `cores/<number>` of a bundle, if the user has asked for that.
+    /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
     pub(crate) fn copy(&self, bundle: &Path, number: usize) -> Result<(), String> {
         let Some(path) = self.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
         let folder = bundle.join(format!("cores/{number}"));
-        // A core file is private. The copy gets the permissions of the bundle.
+        // Only its owner can read a core file. Create a new file, so that the copy gets the bundle's permissions.
         let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
         let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
         let copied = copied.and_then(|_| copy(&self.program, "executable"));
@@ -72,7 +74,8 @@ pub(super) fn is_core(head: &[u8]) -> bool {
     head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&elf::ET_CORE.to_ne_bytes())
 }
 
-/// Nodes may share a directory, and the name of the file may lack the process id. The note `NT_PRPSINFO` has it.
+/// Whether `path` is the core file of process `pid`. This reads the process id from the `NT_PRPSINFO` note, because
+/// nodes may share a directory and the file name may not contain the id.
 fn is_core_of(path: &Path, pid: u32) -> bool {
     let note = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
     // In the note, 24 bytes of state, flags and owner precede the id.

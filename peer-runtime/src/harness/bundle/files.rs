@@ -20,17 +20,18 @@ use crate::util::timeouts::{self, Deadline, FILE_TIME};
 /// How long a failed attempt may copy files into its bundle.
 const COPY_FILES: Duration = Duration::from_secs(2);
 
-/// The most bytes of one file, and of all files.
+/// The maximum number of bytes that an attempt copies from one file, and from all files together.
 const FILE_BYTES: u64 = 16 << 20;
 const ALL_BYTES: u64 = 64 << 20;
-/// Once the bundles of a run have this many bytes of files, each further one gets [`LEAST_BYTES`].
+/// Once a run has copied this many bytes into bundles, each further bundle is limited to [`LEAST_BYTES`].
 const RUN_BYTES: u64 = 1 << 30;
 const LEAST_BYTES: u64 = 1 << 20;
-/// The file of a run in which each attempt notes how many bytes it has copied.
+/// The file in the run directory in which each attempt records how many bytes it has copied.
 const LEDGER: &str = "copied-bytes.txt";
-/// The free space that copies leave for reports.
+/// How many bytes of disk space copying leaves free, so that reports can still be written.
 const RESERVE: u64 = 32 << 20;
-/// Files and directories that usually hold credentials. Those of an Erlang release have variables of the job filled in.
+/// Names of files and directories that usually hold credentials. The configuration files of an Erlang release are
+/// listed because the job's environment variables are substituted into them.
 const SECRETS: [&str; 12] = [
     ".aws",
     ".docker",
@@ -45,13 +46,14 @@ const SECRETS: [&str; 12] = [
     "peer_vm.args",
     "sys.config",
 ];
-/// The most files that are copied, and the most directory entries that are listed.
+/// The maximum number of files to copy, and the maximum number of directory entries to list.
 const COPIED: usize = 1_000;
 const LISTED: usize = 10_000;
-/// A file is text if this many first bytes contain no NUL.
+/// A file counts as text if its first `HEAD` bytes contain no NUL byte.
 const HEAD: u64 = 16 << 10;
 
-/// The files of an attempt. The copies wait in a hidden directory of the run until the bundle is written.
+/// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of the run directory
+/// until the bundle is written.
 #[derive(Default)]
 pub(crate) struct Files {
     staging: Option<PathBuf>,
@@ -63,7 +65,7 @@ pub(crate) struct Files {
 
 pub(crate) struct FileEntry {
     pub(crate) source: PathBuf,
-    /// The size of the source.
+    /// The size of the original file.
     pub(crate) bytes: u64,
     /// The copy, relative to the bundle. `None` if the file is left out.
     pub(crate) path: Option<String>,
@@ -73,14 +75,15 @@ pub(crate) struct FileEntry {
 
 struct Found {
     source: PathBuf,
-    /// Differs from `source` for an open file, which may be deleted.
+    /// The path to read the file from. It differs from `source` for a file that a node has open, because that file may
+    /// have been deleted.
     readable: PathBuf,
     path: String,
     metadata: Metadata,
 }
 
 impl Files {
-    /// Copies the directories of a test and of its groups, and the files that `nodes` write elsewhere.
+    /// Copies the directories of a test and of its groups, and the files that `nodes` write outside these directories.
     pub(crate) fn copy(own: Option<PathBuf>, groups: impl Iterator<Item = PathBuf>, nodes: &[Footprint]) -> Self {
         let mut files = Self::default();
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
@@ -89,7 +92,7 @@ impl Files {
         let mut found = files.walk(folders);
         let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
         for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
-            // It may be `HOME` or `/tmp`, with the files of others.
+            // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.
             files.leave_out(directory, 0, "a directory outside `priv_dir()`; of its files, only open ones are copied");
         }
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
@@ -108,7 +111,7 @@ impl Files {
         files
     }
 
-    /// Brings the directory of a node from its host.
+    /// Downloads the directory of a node that runs on another host.
     fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
         let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
         let (stay, directory) = node.far.as_ref().ok_or_else(|| missing("behind a prefix"))?;
@@ -152,7 +155,8 @@ impl Files {
                     Ok(metadata) if metadata.is_file() => {
                         found.push(Found { readable: source.clone(), source, path, metadata })
                     }
-                    // Such as the short path of a node's directory. The walk finds its target.
+                    // Skip a relative symlink to a directory, such as the short alias of a node's directory. The walk
+                    // reaches the link's target anyway.
                     Ok(_)
                         if source.is_dir()
                             && fs::read_link(&source).is_ok_and(|to| to.is_relative() && !to.starts_with("..")) => {}
@@ -170,7 +174,7 @@ impl Files {
         found
     }
 
-    /// Copies logs first, and small files before large ones. Large logs share the room equally.
+    /// Copies logs first, and small files before large ones. Large logs get equal shares of the byte budget.
     fn copy_all(&mut self, mut found: Vec<Found>) {
         if found.is_empty() {
             return;
@@ -180,12 +184,12 @@ impl Files {
         }
         found.sort_by_cached_key(|file| (!is_log(&file.source), file.metadata.len()));
         let logs = found.iter().filter(|file| is_log(&file.source)).count();
-        // Without a directory there is no bundle, and the report says why.
+        // If the run directory cannot be created, there will be no bundle. The report shows that error.
         let Ok(run) = run::create() else { return };
         let budget = budget(&run);
         let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
         for (number, file) in found.into_iter().enumerate() {
-            // One share stays for the other files.
+            // Divide the budget among the remaining logs, and reserve one extra share for the other files.
             let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
             let copied = if deadline.left().is_zero() {
                 Err(io::Error::other(format!("copying took more than {}", timeouts::display(COPY_FILES))))
@@ -201,12 +205,12 @@ impl Files {
                 Err(why) => self.leave_out(source, bytes, why),
             }
         }
-        // After an error, later bundles only get more room.
+        // Ignore write errors: their only effect is that later bundles get a larger budget.
         let ledger = File::options().append(true).create(true).open(run.join(LEDGER));
         let _ = ledger.and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
     }
 
-    /// Copies at most `limit` bytes. Returns a note if that is only a part.
+    /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
         let mut from = File::options()
             .read(true)
@@ -226,7 +230,7 @@ impl Files {
             _ if limit == 0 || head.contains(&0) => {
                 return Err(io::Error::other(format!("too large: there was room for {limit} bytes")));
             }
-            // The reason and the processes come first.
+            // Keep the start of an Erlang crash dump, which has the crash reason and the process list.
             _ if head.starts_with(b"=erl_crash_dump") => (0, Some(format!("only the first {limit} bytes"))),
             excess => (excess, Some(format!("only the last {limit} bytes"))),
         };
@@ -236,7 +240,8 @@ impl Files {
         };
         to.parent().map_or(Ok(()), fs::create_dir_all)?;
         from.seek(SeekFrom::Start(start))?;
-        // On a full disk, the report needs the space. The first error says why.
+        // Remove a partial copy, because on a full disk the report needs the space. Return the copy error even if the
+        // removal fails.
         io::copy(&mut from.take(bytes.min(limit)), &mut File::create_new(&to)?)
             .inspect_err(|_| drop(fs::remove_file(&to)))?;
         Ok(note)
@@ -254,7 +259,7 @@ impl Files {
 
 impl Drop for Files {
     fn drop(&mut self) {
-        // What stays is removed with its run.
+        // Ignore errors: leftovers are removed later, together with the run directory.
         self.staging.iter().chain(&self.fetched).for_each(|directory| drop(fs::remove_dir_all(directory)));
     }
 }
@@ -267,7 +272,8 @@ fn budget(run: &Path) -> u64 {
     RUN_BYTES.saturating_sub(copied).clamp(LEAST_BYTES, ALL_BYTES).min(free.saturating_sub(RESERVE))
 }
 
-/// Removes the files beyond [`COPIED`]: the oldest of the longest series, whose names differ only in their digits.
+/// Removes the files beyond [`COPIED`] from `found`, and returns them. A series is a set of files whose names differ
+/// only in their digits. The oldest files of the longest series are removed first.
 fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
     found.sort_by_key(|file| std::cmp::Reverse(file.metadata.modified().ok()));
     let mut series = HashMap::new();
@@ -292,19 +298,21 @@ fn identity(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
 
-/// The directories of this machine that the options of a node name, if their entries have changed since it started.
+/// Returns the local directories that are named in the node's options and whose entries have changed since the node
+/// started.
 fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
     let has_changed = |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.since);
     let named = node.named.iter().filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
     named.filter_map(|path| path.canonicalize().ok())
 }
 
-/// The files that a node has open for writing, or that its options name, if they have changed since it started.
+/// Returns the files that the node has open for writing or that are named in its options, if they have changed since
+/// the node started.
 fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
     let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
     let open = open.filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2))).map(|(_, name, path)| (name, path));
-    // The test may have written an input just before the start.
+    // A file that was modified at about the node's start time may be an input that the test has just written.
     let is_output = |path: &&PathBuf| {
         is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)
     };
@@ -321,7 +329,8 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     })
 }
 
-/// Percent-encodes what GitHub's upload action refuses in a name, and a leading dot, for which it omits a file.
+/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes a leading dot,
+/// because the action omits hidden files.
 fn encoded(name: &OsStr) -> String {
     let mut text = String::new();
     for chunk in name.as_encoded_bytes().utf8_chunks() {

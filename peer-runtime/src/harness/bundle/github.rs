@@ -1,4 +1,4 @@
-//! The summary of a job of GitHub Actions: a line of Markdown for each attempt that did not simply pass.
+//! Writes the GitHub Actions job summary: one line of Markdown for each attempt that failed, was skipped or was flaky.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -7,7 +7,7 @@ use super::index::Entry;
 use super::run;
 use crate::util::setting;
 
-/// The file whose Markdown is shown on the page of the job.
+/// The environment variable that names the Markdown file which GitHub shows on the job's page.
 const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 /// GitHub drops the whole summary of a step if it exceeds 1 MiB.
 const LONGEST: u64 = 1_000_000;
@@ -26,13 +26,14 @@ pub(crate) fn add(entry: &Entry<'_>) -> Result<(), String> {
         if file.metadata()?.len() > LONGEST {
             return Err(io::Error::other("GitHub accepts only 1 MiB"));
         }
-        // One write, because other tests write the same file.
+        // Append the line in a single write, because other tests append to the same file.
         file.write_all(line.as_bytes())
     });
     written.map_err(|error| format!("cannot write the job summary `{path}` ({SUMMARY}): {error}"))
 }
 
-/// A code span, in which no character is markup. Its fence is longer than any run of backticks in the text.
+/// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is longer than any run of
+/// backticks in the text.
 fn code(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or_default();
     let (fence, space) = ("`".repeat(longest + 1), if longest > 0 || text.is_empty() { " " } else { "" });

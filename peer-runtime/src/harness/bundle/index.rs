@@ -1,6 +1,8 @@
-//! The index of a run. No process knows that it is the last one, so each appends rows, and the page adds them up.
+//! The index page of a run. No test process knows whether it is the last one, so each process appends its rows, and the
+//! page computes the totals.
 //!
-//! A run without a failure has no directory. Until the first failure, the rows wait in a journal in cargo's `tmp`.
+//! The run directory is not created before the first failure. Until then, the rows are kept in a journal file in
+//! cargo's `tmp` directory.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -18,14 +20,14 @@ use crate::util::timeouts::BUNDLES_KEPT;
 /// The result of one attempt.
 pub(crate) struct Entry<'a> {
     pub(crate) name: &'a str,
-    /// As in JSON reports.
+    /// The verdict, spelled as in JSON reports.
     pub(crate) verdict: &'static str,
-    /// Such as `attempt 1 of 3`. Empty without rounds and retries.
+    /// A label such as `attempt 1 of 3`. Empty if the test has neither rounds nor retries.
     pub(crate) attempt: String,
     /// Whether an earlier attempt failed.
     pub(crate) is_retry: bool,
     pub(crate) took: Duration,
-    /// Why it failed or was skipped, in one line.
+    /// One line that says why the attempt failed or was skipped.
     pub(crate) headline: &'a str,
     pub(crate) page: Option<&'a Path>,
 }
@@ -41,7 +43,7 @@ pub(crate) fn add(entry: &Entry<'_>) -> io::Result<()> {
     if index.metadata()?.len() == 0 {
         let started = run::time_of(&run::NAME).unwrap_or_else(SystemTime::now);
         text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
-        // Without a journal, the index lacks only the tests that passed before.
+        // Ignore a journal that could not be opened: the index then lacks only the tests that passed earlier.
         if let Ok(Locked(journal)) = &journal {
             (&*journal).read_to_string(&mut text)?;
         }
@@ -53,12 +55,14 @@ struct Locked(File);
 
 impl Drop for Locked {
     fn drop(&mut self) {
-        // A forked child may share the descriptor. Otherwise closing it unlocks the file, too.
+        // Unlock explicitly, because a forked child may share the descriptor. Ignore errors: otherwise closing the file
+        // unlocks it anyway.
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }
 
-/// Opens the journal of this run. Its lock also guards the index. Creating it removes the journals of old runs.
+/// Opens and locks the journal of this run. The lock also guards the index. When the journal is first created, the
+/// journals of old runs are removed.
 fn journal() -> io::Result<Locked> {
     let folder = resources::base().join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
@@ -67,7 +71,7 @@ fn journal() -> io::Result<Locked> {
         for old in fs::read_dir(&folder)?.flatten() {
             let changed = old.metadata().and_then(|old| old.modified());
             if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > BUNDLES_KEPT)) {
-                // Another run may remove it, too.
+                // Ignore errors: another run may be removing the same file.
                 let _ = fs::remove_file(old.path());
             }
         }
@@ -79,7 +83,7 @@ fn journal() -> io::Result<Locked> {
 
 fn row(Entry { name, verdict, attempt, is_retry, took, headline, page }: &Entry<'_>, run: &Path) -> String {
     let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
-    // The names of these directories have no characters with a meaning in an address.
+    // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
     let link = page.and_then(|page| page.strip_prefix(run).ok()).map(|page| format!(" href=\"{}\"", page.display()));
     let (link, took) = (link.unwrap_or_default(), took.as_secs_f64());
     let ended = humantime::format_rfc3339_millis(SystemTime::now());

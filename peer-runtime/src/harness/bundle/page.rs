@@ -1,6 +1,6 @@
-//! The pages of a bundle and of a run. They need no network and no other file.
+//! The HTML pages of a bundle and of a run. Each page is self-contained: it needs no network and no other file.
 
-/// The name of the page of a failure, and of the index of a run.
+/// The file name of a bundle's page, and of a run's index page.
 pub(super) const FILE: &str = "index.html";
 const STYLE: &str = include_str!("style.css");
 
@@ -10,14 +10,14 @@ pub(super) fn of_test(name: &str, summary: &str, timeline: &str) -> String {
         include_str!("page.html"),
         name = escaped(name),
         style = STYLE,
-        // `<` could end the script that contains the data.
+        // Escape `<`, which could close the script element that contains the data.
         summary = summary.replace('<', "\\u003c"),
         timeline = timeline.replace('<', "\\u003c"),
         script = concat!(include_str!("page.js"), include_str!("timeline.js"), include_str!("counterexample.js")),
     )
 }
 
-/// The index of a run, before its first row.
+/// Returns the beginning of a run's index page. Rows are appended to it.
 pub(super) fn of_run(started: &str) -> String {
     format!(include_str!("list.html"), style = STYLE, script = include_str!("list.js"), started = started)
 }

@@ -1,4 +1,4 @@
-//! The directory of a run. All test executables that one `cargo test` starts share it, and make it when it is missing.
+//! The run directory. All test executables that one `cargo test` starts share it, and create it if it is missing.
 
 use std::fs;
 use std::io;
@@ -18,14 +18,14 @@ use crate::util::timeouts::BUNDLES_KEPT;
 /// How many runs keep their bundles.
 const KEPT: usize = 10;
 
-/// Names another directory than `peer-dumps`. A relative path is in cargo's target directory. An empty value turns
-/// bundles off, as `off` does.
+/// The environment variable that selects a directory for bundles instead of `peer-dumps`. A relative path is resolved
+/// in cargo's target directory. An empty value or `off` disables bundles.
 pub(super) const DIRECTORY: &str = "PEER_DUMP_DIR";
 
 /// The name of the directory of this run.
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = client::runner().unwrap_or_else(std::process::id);
-    // Artifacts of GitHub cannot have colons in their names.
+    // GitHub does not allow colons in the file names of an artifact.
     format!("{}-{runner}", humantime::format_rfc3339_seconds(start_time(runner))).replace(':', ".")
 });
 
@@ -33,7 +33,8 @@ pub(crate) fn is_wanted() -> bool {
     std::env::var_os(DIRECTORY).is_none() || setting::is_on(DIRECTORY)
 }
 
-/// The directory of all runs. `None` if cargo did not build this executable, and no directory is named.
+/// The directory that contains all run directories. `None` if cargo did not build this executable and `PEER_DUMP_DIR`
+/// names no directory.
 pub(super) fn parent() -> Option<PathBuf> {
     let chosen = setting::text(DIRECTORY).filter(|text| setting::switch(text).is_err()).map(PathBuf::from);
     let Some(target) = cargo::output_dir() else { return std::path::absolute(chosen?).ok() };
@@ -41,18 +42,18 @@ pub(super) fn parent() -> Option<PathBuf> {
     Some(target.join(["target", "./target"].iter().find_map(|own| chosen.strip_prefix(own).ok()).unwrap_or(&chosen)))
 }
 
-/// Removes the directory of a run if it has only hidden files, and so no bundle.
+/// Removes a run directory if it contains only hidden files, which means that it has no bundle.
 pub(super) fn remove_if_empty(run: &Path) {
     let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
     let is_hidden_file = |it: &fs::DirEntry| it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file();
     if entries.iter().all(is_hidden_file) {
-        // Another test process may be writing a bundle. Then the directory stays.
+        // Ignore errors: if another test process is writing a bundle just now, the directory stays.
         entries.iter().for_each(|entry| drop(fs::remove_file(entry.path())));
         let _ = fs::remove_dir(run);
     }
 }
 
-/// Finds or makes the directory of this run. Making it removes old runs.
+/// Returns the directory of this run. If it does not exist yet, creates it and removes the directories of old runs.
 pub(super) fn create() -> io::Result<PathBuf> {
     let parent = parent().ok_or(io::ErrorKind::NotFound)?;
     let run = parent.join(&*NAME);
@@ -60,23 +61,25 @@ pub(super) fn create() -> io::Result<PathBuf> {
         fs::create_dir_all(&parent)?;
         remove_old(&parent)?;
     }
-    // A job may run its tests in a container, and upload as another user.
+    // In CI, use default permissions: a job may run its tests in a container and upload the bundles as another user.
     let created = if setting::is_on("CI") { fs::create_dir(&run) } else { secure_dir::create(&run) };
     match created {
-        // Some file systems show other permissions than those that were set.
+        // Check only who owns an existing directory: some file systems report different permissions than were set.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => Ok(run),
         created => created.map(|()| run),
     }
 }
 
-/// The name of this executable. With that of its package, as nextest does, because many packages have a `tests/it.rs`.
+/// The name of this executable, prefixed with its package name as in nextest, because many packages have a
+/// `tests/it.rs`.
 pub(crate) fn executable() -> String {
     let name = name::of_program(&name::own_path());
     let package = std::env::var("CARGO_PKG_NAME").ok().filter(|package| package.replace('-', "_") != name);
     package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
 }
 
-/// Makes the directory `name`, or, for another round of the same test, `name-2` and so on.
+/// Creates the directory `name`. If it exists, as for a later round of the same test, tries `name-2`, `name-3` and so
+/// on.
 pub(super) fn fresh(parent: &Path, name: &str) -> io::Result<PathBuf> {
     let mut path = parent.join(name);
     for n in 2_u32.. {
@@ -95,17 +98,18 @@ fn remove_old(parent: &Path) -> io::Result<()> {
     }
     runs.sort();
     for (started, old) in runs.iter().rev().skip(KEPT - 1) {
-        // A long run may still be adding bundles.
+        // Keep a run whose index has changed recently: a long run may still be adding bundles.
         let changed = fs::metadata(parent.join(old).join(page::FILE)).and_then(|list| list.modified());
         if changed.unwrap_or(*started).elapsed().is_ok_and(|age| age > BUNDLES_KEPT) {
-            // Another run may remove it, too.
+            // Ignore errors: another run may be removing the same directory.
             let _ = fs::remove_dir_all(parent.join(old));
         }
     }
     Ok(())
 }
 
-/// The time in a name such as `2026-03-31T09.30.00Z-4711`. Returns `None` for a directory that is no run.
+/// Parses the start time from the name of a run directory, such as `2026-03-31T09.30.00Z-4711`. Returns `None` for any
+/// other name.
 pub(super) fn time_of(name: &str) -> Option<SystemTime> {
     let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
     pid.parse::<u32>().ok()?;

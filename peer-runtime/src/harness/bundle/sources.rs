@@ -8,9 +8,10 @@ use crate::util::cargo;
 
 /// How many lines an excerpt has before and after its location.
 const AROUND: usize = 4;
-/// Larger files are generated.
+/// The size limit for source files, in bytes. Larger files are assumed to be generated.
 const LARGEST: u64 = 4 << 20;
-/// A message may also name a line of a configuration file, which can hold secrets.
+/// Only files with these extensions are excerpted. A message may also point into a configuration file, which can hold
+/// secrets.
 const EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", "exs"];
 
 pub(crate) struct Excerpt {
@@ -19,7 +20,8 @@ pub(crate) struct Excerpt {
     pub(crate) text: String,
 }
 
-/// Returns `None` if this machine does not have that line, or if the file is no source code.
+/// Reads the source lines around `location`. Returns `None` if the file or the line does not exist on this machine, or
+/// if the file is not source code.
 pub(crate) fn excerpt(location: &str) -> Option<Excerpt> {
     let Location { file, line, .. } = Location::parse(location)?;
     let (file, line) = (Path::new(&file), line as usize);

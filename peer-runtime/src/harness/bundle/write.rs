@@ -9,23 +9,23 @@ use super::{page, run};
 use crate::scope::Attachment;
 use crate::util::name;
 
-/// How many bytes of a test's or node's name a file name keeps. File systems allow 255 for a name.
+/// The maximum number of bytes of a test name or node name that are used in a file name. File systems allow 255 bytes.
 const LONGEST: usize = 200;
 
-/// What an attempt of a test or a hook left when it failed.
+/// The contents of the bundle for a failed attempt of a test or a hook.
 pub(crate) struct Bundle<'a> {
-    /// Its path within the crate.
+    /// The path of the test or hook within its crate.
     pub(crate) name: &'a str,
     pub(crate) summary: String,
     pub(crate) timeline: String,
-    /// The name and the text of the report, the stacks and each crash dump.
+    /// The file name and contents of each text file: the report, the stacks and each crash dump.
     pub(crate) reports: Vec<(String, String)>,
     pub(crate) attachments: &'a [Attachment],
     pub(crate) files: Option<&'a Files>,
 }
 
 impl Bundle<'_> {
-    /// Creates the directory for the bundle of `name`. `retried` is the number of an attempt that `retries` runs again.
+    /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the attempt will be retried.
     pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, String> {
         let create = || {
             let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
@@ -36,18 +36,19 @@ impl Bundle<'_> {
         explained(create)
     }
 
-    /// Writes the bundle into its directory, and returns its page.
+    /// Writes the bundle into `directory`, and returns the path of its HTML page.
     pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, String> {
-        // A part of a bundle is of no use. On a full disk it takes the space of the next one. If it cannot be removed,
-        // the first error says why.
+        // Remove a partly written bundle: it is useless, and on a full disk it takes space from the next bundle. Return
+        // the write error even if the removal fails.
         explained(|| self.fill(directory).inspect_err(|_| drop(fs::remove_dir_all(directory))))?;
         Ok(directory.join(page::FILE))
     }
 
-    /// Removes the bundle with this page, and the directories of its executable and its run if they have nothing else.
+    /// Removes the bundle that contains `page`. Also removes the executable's directory and the run directory if they
+    /// are then empty.
     pub(crate) fn remove(page: &Path) {
         let mut directories = page.ancestors().skip(1);
-        // What stays is removed with its run.
+        // Ignore errors: leftovers are removed later, together with the run directory.
         let _ = directories.next().map(fs::remove_dir_all);
         let _ = directories.next().map(fs::remove_dir);
         directories.next().into_iter().for_each(run::remove_if_empty);

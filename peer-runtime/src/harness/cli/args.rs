@@ -39,7 +39,7 @@ pub(super) struct Arguments {
     /// Shuffle the tests; the same SEED gives the same order
     #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = seed)]
     shuffle: Option<Option<u64>>,
-    /// As --shuffle=SEED
+    /// Same as --shuffle=SEED
     #[arg(long, value_name = "SEED", conflicts_with = "shuffle", value_parser = seed)]
     shuffle_seed: Option<u64>,
     /// Show how long each test took
@@ -57,7 +57,7 @@ pub(super) struct Arguments {
     exclude_should_panic: bool,
     #[arg(long, hide = true)]
     force_run_in_process: bool,
-    /// `libtest` with each of the filters, since it holds only one.
+    /// One copy of `libtest` for each filter, because that struct can hold only one filter.
     #[arg(skip)]
     filters: Vec<libtest_mimic::Arguments>,
     #[arg(skip)]
@@ -65,7 +65,8 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    /// Parses the arguments after the program name. Returns `None` for `--help`. The last value of a flag counts.
+    /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is repeated, its last value
+    /// is used.
     pub(super) fn read(given: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Option<Self>, String> {
         let given: Vec<OsString> = given.into_iter().map(Into::into).collect();
         let matches = match command().try_get_matches_from(&given) {
@@ -78,7 +79,8 @@ impl Arguments {
         let with = |filter: &String| libtest_mimic::Arguments { filter: Some(filter.clone()), ..read.libtest.clone() };
         read.filters =
             matches.get_many("filter").map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
-        // The library's fields cannot hold our formats, nor a path that is not UTF-8.
+        // Read these flags as raw values: the fields of `libtest_mimic` can hold neither our formats nor a path that is
+        // not UTF-8.
         let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
         read.reports = ReportSettings {
             format: match raw("format") {
@@ -95,7 +97,7 @@ impl Arguments {
         if read.reports.junit.is_some() && !cfg!(feature = "junit") {
             return Err(hints::NO_JUNIT.to_owned());
         }
-        // Libtest runs the tests if it gets both flags.
+        // Libtest runs the tests if it gets both `--bench` and `--test`.
         read.libtest.bench &= !read.libtest.test;
         Ok(Some(read))
     }
@@ -114,7 +116,8 @@ impl Arguments {
         !self.libtest.is_ignored(&trial(String::new(), true))
     }
 
-    /// Whether the filters select this test. `--bench` selects none, where the library would report all as ignored.
+    /// Whether the filters select this test. `--bench` selects no test, whereas `libtest_mimic` would report all tests
+    /// as ignored.
     pub(super) fn chooses(&self, test: &Test) -> bool {
         let trial = trial(test.path(), test.ignore.is_some());
         let is_excluded = self.libtest.bench || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
@@ -122,7 +125,8 @@ impl Arguments {
     }
 }
 
-/// A test as the library's filters see it. The scheduler runs the real one: the library knows no groups and no slots.
+/// Creates a stand-in test for the filters of `libtest_mimic`. Our scheduler runs the real test, because that library
+/// supports neither groups nor slots.
 fn trial(name: String, is_ignored: bool) -> Trial {
     Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
 }
@@ -141,7 +145,7 @@ fn command() -> Command {
         .mut_args(adapt)
 }
 
-/// Gives a flag of the library the meaning that it has in this harness.
+/// Adapts the help text and the parsing of a `libtest_mimic` flag to this harness.
 fn adapt(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "filter" => flag.action(ArgAction::Append).help("Run the tests whose names contain any FILTER"),
@@ -182,7 +186,7 @@ fn one_of<T: Copy + Send + Sync>(choices: &'static [(&str, T)]) -> impl TypedVal
     move |text: &str| setting::one_of(text, choices)
 }
 
-/// Refuses `--shuffle SEED`, in which the seed would be a filter.
+/// Rejects `--shuffle SEED` without `=`, because the seed would be parsed as a test filter.
 fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
     let seed = given.windows(2).filter(|pair| pair[0] == "--shuffle").find_map(|pair| seed(pair[1].to_str()?).ok());
     let Some(seed) = seed else { return Ok(()) };

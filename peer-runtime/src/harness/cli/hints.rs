@@ -29,7 +29,7 @@ Flags of libtest without effect: --show-output, --force-run-in-process, --test, 
 pub(super) const NO_JUNIT: &str =
     "--junit needs the feature `junit`: add `features = [\"junit\"]` to the dependency `peer` in Cargo.toml";
 
-/// Words an error of the parser like those of variables.
+/// Formats a clap error in the same style as the errors for invalid environment variables.
 pub(super) fn explain(error: &clap::Error) -> String {
     let context = |kind| error.get(kind).map(ToString::to_string);
     let (usage, value) = (context(ContextKind::InvalidArg).unwrap_or_default(), context(ContextKind::InvalidValue));

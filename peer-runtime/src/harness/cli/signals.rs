@@ -9,7 +9,8 @@ use crate::harness::run::Cancel;
 use crate::os;
 use crate::util::io_thread;
 
-/// A SIGTERM this soon after an interrupt repeats it: `timeout` signals both its child and the process group.
+/// A SIGTERM that arrives this soon after the first interrupt is ignored as a duplicate: the `timeout` command signals
+/// both its child and the process group.
 const SAME_INTERRUPT: Duration = Duration::from_secs(1);
 
 /// The exit status after a second interrupt. Shells use it for a command that SIGINT killed.
@@ -28,7 +29,7 @@ pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
                 _ = terminate.recv() => if first.is_some_and(|first| first.elapsed() < SAME_INTERRUPT) { continue },
             }
             if cancel.is_interrupted() {
-                // The keeper ends everything below this process.
+                // Exit without cleanup: the keeper kills all descendants of this process.
                 os::exit_now(INTERRUPTED_AGAIN);
             }
             first = Some(Instant::now());

@@ -25,7 +25,7 @@ pub enum BodyError {
     },
     /// An error of this crate, returned without a `?` in the test itself.
     Error(Error),
-    /// The `Debug` text of any other error, and when the body returned it.
+    /// The `Debug` text of any other error, and the time at which the body returned the error.
     Other(String, SystemTime),
 }
 
@@ -35,13 +35,13 @@ pub(crate) type BodyResult = Result<(), BodyError>;
 /// The future of a body. It borrows the inputs.
 pub type BodyFuture<'a> = Pin<Box<dyn Future<Output = BodyResult> + 'a>>;
 
-/// A return type of tests and `end_per_*` hooks: `()`, or `Result<(), E>` if `E` implements `Debug`.
+/// A type that tests and `end_per_*` hooks may return: `()`, or `Result<(), E>` if `E` implements `Debug`.
 #[diagnostic::on_unimplemented(
     message = "tests and `end_per_*` hooks cannot return `{Self}`",
     label = "return nothing, or a `Result<(), E>` such as `peer::Result`"
 )]
 pub trait Outcome {
-    /// Converts the return value, with its error as data.
+    /// Converts the return value into a `BodyResult`.
     fn into_result(self) -> BodyResult;
 }
 
@@ -63,8 +63,8 @@ impl BodyError {
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::of_failure(failure);
         }
-        // Settle first, so that a crash is dated before this failure. Format last: `anyhow` may take a second to
-        // resolve its backtrace.
+        // Let peer exits be recorded before taking the timestamp, so that a crash is dated before this failure. Format
+        // the error last, because `anyhow` may take a second to resolve its backtrace.
         failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
@@ -79,12 +79,12 @@ impl BodyError {
         }
     }
 
-    /// An error that happens now.
+    /// Creates an error with this text and the current time.
     pub(crate) fn other(text: String) -> Self {
         Self::Other(text, SystemTime::now())
     }
 
-    /// The error of this crate that it contains, if any.
+    /// Returns the underlying `peer::Error`, if there is one.
     pub(crate) fn error(&self) -> Option<&Error> {
         match self {
             Self::Failed { error, .. } => error.as_ref(),

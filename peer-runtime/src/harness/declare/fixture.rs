@@ -1,4 +1,5 @@
-//! Fixtures: inits return them, and tests and hooks take them by type. The innermost one of a type wins.
+//! Fixtures: values that init hooks return, and that tests and hooks take as parameters by type. If several fixtures
+//! have the same type, the innermost one is used.
 
 use std::any::{Any, TypeId};
 use std::fmt;
@@ -15,7 +16,7 @@ pub struct Kind {
 }
 
 impl Kind {
-    /// The type `T`.
+    /// Returns the `Kind` of the type `T`.
     pub const fn of<T: 'static>() -> Self {
         Self { id: TypeId::of::<T>, name: std::any::type_name::<T> }
     }
@@ -37,12 +38,12 @@ impl fmt::Debug for Kind {
     }
 }
 
-/// The fixtures of the inits above, outermost first.
+/// The fixtures that the enclosing init hooks have returned, outermost first.
 #[derive(Clone, Default)]
 pub struct Fixtures(Vec<Value>);
 
 impl Fixtures {
-    /// Returns these fixtures and the values of further inits.
+    /// Returns a copy of these fixtures with `values` added as the innermost ones.
     pub(crate) fn and(&self, values: impl IntoIterator<Item = Value>) -> Self {
         Self(self.0.iter().cloned().chain(values).collect())
     }

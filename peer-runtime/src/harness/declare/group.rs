@@ -13,23 +13,24 @@ pub static GROUPS: [Group];
 #[cfg(test)]
 pub static GROUPS: [Group; 0] = [];
 
-/// A condition that ends the repetition. It is checked on the direct children of each round.
+/// A condition that stops repeating a test or a group. After each round, it is checked against the results of the
+/// direct children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// One of them failed.
+    /// Stop when at least one child has failed.
     AnyFail,
-    /// One of them passed.
+    /// Stop when at least one child has passed.
     AnyOk,
-    /// All of them failed.
+    /// Stop when all children have failed.
     AllFail,
-    /// All of them passed.
+    /// Stop when all children have passed.
     AllOk,
 }
 
 /// How often a test or a group runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Repeat {
-    /// The maximum number of rounds. 0 means that it never runs.
+    /// The maximum number of rounds. With 0, the test or group never runs.
     pub rounds: u32,
     /// The condition that ends the repetition earlier, if any.
     pub until: Option<Until>,
@@ -43,23 +44,23 @@ impl Repeat {
 /// A module of tests, or the target as a whole.
 #[derive(Debug)]
 pub struct Group {
-    /// The path of the module, including the crate. Empty for the target.
+    /// The module path, including the crate name. Empty for the group that represents the whole test target.
     pub module: &'static str,
-    /// Where it is defined.
+    /// The source location of the group.
     pub place: SourceLocation,
-    /// Runs its tests one after the other, until one fails. Otherwise they run in parallel.
+    /// Whether the tests run one after the other, until one fails. Otherwise they run in parallel.
     pub sequence: bool,
-    /// Runs its tests in a random order.
+    /// Whether the tests run in a random order.
     pub shuffle: bool,
-    /// The seed of that order. A seed of the run overrides it.
+    /// The seed for shuffling the tests. A seed that is given for the whole run overrides it.
     pub seed: Option<u64>,
-    /// How often it runs.
+    /// How often the group runs.
     pub repeat: Repeat,
-    /// The time limit of each of its tests and hooks. By default that of the group around it.
+    /// The time limit for each test and hook in the group. Defaults to the limit of the enclosing group.
     pub timetrap: Option<Duration>,
-    /// How many nodes its init starts, for the budget.
+    /// How many nodes the group's init hook starts. They count against the limit on concurrent nodes.
     pub weight: Option<u32>,
-    /// Whether its hooks and tests share a network.
+    /// Whether the group's hooks and tests share a network.
     pub network: bool,
 }
 
@@ -77,12 +78,12 @@ impl Group {
         network: false,
     };
 
-    /// The target as a whole.
+    /// Returns the group that represents the whole test target.
     pub(crate) fn suite() -> &'static Self {
         GROUPS.iter().find(|group| group.module.is_empty()).unwrap_or(&Self::DEFAULT)
     }
 
-    /// The moments before and after everything in the group.
+    /// Returns the moments of the group's init hook and end hook.
     pub(crate) fn moments(&self) -> [Moment; 2] {
         match self.module {
             "" => [Moment::InitPerSuite, Moment::EndPerSuite],

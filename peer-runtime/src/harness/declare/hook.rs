@@ -21,7 +21,7 @@ pub static HOOKS: [Hook];
 #[cfg(test)]
 pub static HOOKS: [Hook; 0] = [];
 
-/// The fixture of a hook, if it has one, or why the hook failed.
+/// The result of a hook: the fixture that it returned, if any, or its error.
 pub(crate) type HookResult = Result<Option<Value>, BodyError>;
 
 /// The future of a hook. It borrows the inputs.
@@ -30,22 +30,23 @@ pub type HookFuture<'a> = Pin<Box<dyn Future<Output = HookResult> + 'a>>;
 /// A function that runs around tests.
 #[derive(Debug)]
 pub struct Hook {
-    /// The path of the module of its group, including the crate. For a hook of the suite, the module that defines it.
+    /// The module path of the hook's group, including the crate name. For a suite hook, the path of the module that
+    /// defines the hook.
     pub module: &'static str,
-    /// When it runs.
+    /// When the hook runs.
     pub moment: Moment,
-    /// Where it is defined.
+    /// The source location of the hook.
     pub place: SourceLocation,
-    /// What its parameters require.
+    /// What each parameter of the hook requires.
     pub requires: &'static [Requirement],
-    /// The type that it returns if it passes.
+    /// The type that the hook returns on success.
     pub output: Kind,
-    /// Its body.
+    /// The body of the hook.
     pub run: fn(&Inputs) -> HookFuture<'_>,
 }
 
 impl Hook {
-    /// Its path within the crate. For a hook of the suite, only its name.
+    /// The hook's path within the crate. For a suite hook, this is only the name.
     pub(crate) fn path(&self) -> String {
         let name = self.moment.name();
         match self.module.split_once("::") {
@@ -54,7 +55,7 @@ impl Hook {
         }
     }
 
-    /// The type of the fixture that it returns, if any.
+    /// The type of the fixture that the hook returns, if any.
     pub(crate) fn provides(&self) -> Option<Kind> {
         Some(self.output).filter(|kind| kind.id() != TypeId::of::<()>())
     }
@@ -65,8 +66,8 @@ impl Hook {
     }
 }
 
-/// The return type of an init. For a `Result`, generated code uses the inherent items below. For any other type it uses
-/// those of [`Infallible`]: the compiler tries inherent items first.
+/// Selects how the return type `T` of an init hook becomes a fixture. For a `Result`, generated code uses the inherent
+/// items below, which the compiler tries first. For any other type, it uses the items of [`Infallible`].
 #[derive(Debug)]
 pub struct Returned<T>(PhantomData<T>);
 
@@ -74,7 +75,7 @@ impl<T: 'static, E> Returned<Result<T, E>> {
     /// The type of the fixture.
     pub const OUTPUT: Kind = Kind::of::<T>();
 
-    /// Converts the return value of an init that can fail. Generated code calls it.
+    /// Converts the return value of an init hook that can fail. Generated code calls it.
     pub fn provide(result: Result<T, E>) -> HookResult
     where
         T: Send + Sync,
@@ -84,14 +85,14 @@ impl<T: 'static, E> Returned<Result<T, E>> {
     }
 }
 
-/// The return type of an init that cannot fail.
+/// Converts the return type of an init hook that cannot fail.
 pub trait Infallible {
-    /// What the init returns.
+    /// The type that the init hook returns.
     type Output;
     /// The type of the fixture.
     const OUTPUT: Kind;
 
-    /// Converts the return value of the init. Generated code calls it.
+    /// Converts the return value of the init hook. Generated code calls it.
     fn provide(output: Self::Output) -> HookResult
     where
         Self::Output: Send + Sync;

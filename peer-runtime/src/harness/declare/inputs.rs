@@ -1,4 +1,5 @@
-//! The parameters of tests and hooks. Their types select them, as in axum's extractors.
+//! The parameters of tests and hooks. As with axum's extractors, the type of a parameter selects the value that is
+//! passed.
 
 use super::fixture::{Fixtures, Kind};
 use super::moment::Moment;
@@ -11,15 +12,15 @@ use crate::scope::Nodes;
 pub struct Inputs {
     /// The nodes of a test.
     pub nodes: Option<Nodes>,
-    /// The rank, in a body that runs everywhere.
+    /// The rank of this node, in the body of an `everywhere` test.
     pub rank: Option<Rank>,
-    /// The fixtures that the inits above returned.
+    /// The fixtures that the enclosing init hooks have returned.
     pub fixtures: Fixtures,
     /// The status of the test, for `end_per_testcase`.
     pub status: Option<TestStatus>,
 }
 
-/// What one parameter requires.
+/// The input that one parameter of a test or a hook requires.
 #[derive(Clone, Copy, Debug)]
 pub enum Requirement {
     /// The nodes of the test.
@@ -39,7 +40,7 @@ pub enum Requirement {
 pub enum Role {
     /// A test whose body runs in the process of the test.
     Test {
-        /// Whether it has the argument `nodes = N`.
+        /// Whether the test has the argument `nodes = N`.
         has_nodes: bool,
     },
     /// A test whose body runs in its nodes.
@@ -61,7 +62,8 @@ pub trait FromInputs<'a>: Sized {
     /// Takes the parameter out of `inputs`.
     ///
     /// # Panics
-    /// If `inputs` does not contain it. The compiler and the check of the plan reject such a function before the run.
+    /// If `inputs` does not contain the value. The compiler and the plan check reject such a function before any test
+    /// runs.
     fn from_inputs(inputs: &'a Inputs) -> Self;
 }
 

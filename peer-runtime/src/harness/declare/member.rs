@@ -1,4 +1,4 @@
-//! A node of a test before its start.
+//! The description of a test's node that has not started yet.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use crate::api::options::{Endpoint, NamedPorts};
 use crate::diag::error::Error;
 use crate::scope::{self, Scope};
 
-/// A node of a `#[peer_test]` before its start. A start option that is a closure receives it.
+/// Describes a node of a `#[peer_test]` that has not started yet. A start option that is written as a closure receives
+/// a `Member` as its argument.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -27,7 +28,7 @@ pub struct Member {
     rank: usize,
     /// The ports of all nodes, by rank.
     ports: Arc<[NamedPorts]>,
-    /// Their endpoints, if the test has a network.
+    /// The network endpoints of all nodes, by rank. They are `None` if the test has no network.
     endpoints: Arc<[Option<Endpoint>]>,
 }
 
@@ -40,32 +41,32 @@ impl Member {
         Ok(Self { rank: 0, endpoints, ports: (0..count).map(of_one).collect::<Result<_, _>>()? }.all().collect())
     }
 
-    /// Returns its index in [`Nodes`](crate::Nodes), from 0.
+    /// Returns this node's index in [`Nodes`](crate::Nodes), starting at 0.
     pub fn rank(&self) -> usize {
         self.rank
     }
 
-    /// Returns the port that was leased for it under this name.
+    /// Returns the port that was leased for this node under `name`.
     ///
     /// # Panics
-    /// If the test's `ports` lack the name.
+    /// If `name` is not listed in the test's `ports` argument.
     #[track_caller]
     pub fn port(&self, name: &str) -> u16 {
         self.ports().get(name)
     }
 
-    /// Returns its address in the test's `network`, or else that of this machine. A node on another host has no address
-    /// before its start: use [`Peer::ip`](crate::Peer::ip) there.
+    /// Returns this node's IP address in the test's `network`, or this machine's address if the test has no network. A
+    /// node on another host has no address before it starts: use [`Peer::ip`](crate::Peer::ip) for such a node.
     pub fn ip(&self) -> IpAddr {
         self.endpoint().map_or_else(ip::own, |endpoint| endpoint.ip())
     }
 
-    /// Returns its [`ip`](Self::ip) with this port.
+    /// Returns the socket address that consists of this node's [`ip`](Self::ip) and `port`.
     pub fn addr(&self, port: u16) -> SocketAddr {
         (self.ip(), port).into()
     }
 
-    /// Returns all nodes of the test by rank, this one included.
+    /// Returns all nodes of the test in rank order, including this node.
     pub fn all(&self) -> impl Iterator<Item = Self> {
         (0..self.ports.len()).map(|rank| Self { rank, ..self.clone() })
     }

@@ -9,7 +9,7 @@ pub enum Flavor {
     MultiThread,
 }
 
-/// How a runtime is built.
+/// The settings for building a tokio runtime.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RuntimeSpec {
     pub(crate) flavor: Flavor,

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::util::timeouts;
 
-/// The status of a test, which an `#[end_per_testcase]` hook can take; Common Test's `tc_status`.
+/// The status of a test, which an `#[end_per_testcase]` hook can take as a parameter. It corresponds to `tc_status` in
+/// Common Test.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -38,9 +39,9 @@ pub enum TestStatus {
         /// `file:line:column`, if it is known.
         place: Option<String>,
     },
-    /// The test exceeded its timetrap, which had this length.
+    /// The test exceeded its timetrap. The value is the time limit.
     TimedOut(Duration),
-    /// The test or its `#[init_per_testcase]` called [`skip`](crate::skip), or that init failed.
+    /// The test or its `#[init_per_testcase]` hook called [`skip`](crate::skip), or that hook failed.
     Skipped(String),
 }
 

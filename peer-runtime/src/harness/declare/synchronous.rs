@@ -1,7 +1,7 @@
 //! Runs synchronous tests and hooks outside the runtime of their thread, so that they can use a runtime of their own.
 //!
-//! A synchronous body is a future like any other. When it is reached, it makes [`drive`] leave the runtime, and poll it
-//! there.
+//! A synchronous body is wrapped in a future, like any other body. When that future is polled, it asks [`drive`] to
+//! leave the runtime and to poll it again from outside.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Inside,
-    /// A body waits until the thread has left the runtime.
+    /// A synchronous body is waiting for the thread to leave the runtime.
     Leaving,
     Outside,
 }

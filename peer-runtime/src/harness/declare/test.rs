@@ -27,18 +27,18 @@ pub static TESTS: [Test; 0] = [];
 pub enum ShouldPanic {
     /// A panic fails the test.
     No,
-    /// It must panic, with any message.
+    /// The test must panic, with any message.
     Yes,
-    /// It must panic with a message that contains this text.
+    /// The test must panic with a message that contains this text.
     With(&'static str),
 }
 
 /// What happens if a test leaks processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leaks {
-    /// They are reported.
+    /// Leaked processes are only reported.
     Report,
-    /// They fail the test.
+    /// Leaked processes fail the test.
     Fail,
 }
 
@@ -54,69 +54,70 @@ pub enum Body {
 /// Sets the start options of one node.
 type Configure = fn(StartOptions, &Member) -> Result<StartOptions, Failure>;
 
-/// Runs for each booted node of a test, with the rank of the node.
+/// A function that runs for each node of a test after the node has booted. It receives the node and its rank.
 pub(crate) type Each = fn(Peer, usize) -> Pin<Box<dyn Future<Output = BodyResult> + Send>>;
 
 /// A `#[peer_test]`.
 #[derive(Debug)]
 pub struct Test {
-    /// The path of its module, including the crate.
+    /// The path of the test's module, including the crate name.
     pub module: &'static str,
-    /// The name of its function.
+    /// The name of the test function.
     pub name: &'static str,
-    /// Where it is defined.
+    /// The source location of the test.
     pub place: SourceLocation,
-    /// The reason of `#[ignore]`, empty if none is given.
+    /// The reason given in `#[ignore]`, or an empty string if the attribute has none. `None` if the test is not
+    /// ignored.
     pub ignore: Option<&'static str>,
     /// The `#[should_panic]` of the test.
     pub should_panic: ShouldPanic,
-    /// How many nodes it has.
+    /// How many nodes the test has.
     pub nodes: u32,
-    /// The control connection of its nodes.
+    /// The kind of control connection for the test's nodes.
     pub connection: Connection,
-    /// Sets further start options of its nodes.
+    /// Sets the start options that all of the test's nodes share.
     pub options: fn(StartOptions) -> StartOptions,
-    /// Sets the start options that differ between its nodes.
+    /// Sets the start options that differ from node to node.
     pub member_options: Option<Configure>,
-    /// The names of the ports that each of its nodes gets.
+    /// The names of the ports that are leased for each node.
     pub ports: &'static [&'static str],
-    /// The releases that its nodes take in turn.
+    /// The releases that the nodes run. They are assigned to the nodes round-robin.
     pub versions: &'static [&'static str],
-    /// Runs for each of its nodes, after the boot and after each restart.
+    /// A function that runs for each node, after the node's boot and after each restart.
     pub each: Option<Each>,
-    /// Its time limit. By default that of its group.
+    /// The test's time limit. Defaults to the limit of its group.
     pub timetrap: Option<Duration>,
-    /// Whether its body is a synchronous function.
+    /// Whether the test body is a synchronous function.
     pub is_synchronous: bool,
-    /// Its runtime.
+    /// The kind of tokio runtime that runs the test body.
     pub flavor: Flavor,
-    /// The threads of a multi-threaded runtime.
+    /// The number of worker threads, for a multi-threaded runtime.
     pub worker_threads: Option<usize>,
-    /// What happens if it leaks processes.
+    /// What happens if the test leaks processes.
     pub leaks: Leaks,
     /// What happens if a linked peer crashes unnoticed.
     pub crashes: Crashes,
-    /// What its parameters require.
+    /// What each parameter of the test requires.
     pub requires: &'static [Requirement],
-    /// The names of its parameters. That of a pattern is empty.
+    /// The names of the test's parameters. The name is empty for a parameter that is a pattern.
     pub parameters: &'static [&'static str],
-    /// How often it runs.
+    /// How often the test runs.
     pub repeat: Repeat,
-    /// How often it runs again after a failure.
+    /// How many times the test is retried after a failure.
     pub retries: u32,
-    /// How many slots it takes. By default one for each node.
+    /// How many slots the test occupies. The default is one slot per node.
     pub weight: Option<u32>,
     /// Whether no other test may run at the same time.
     pub exclusive: bool,
-    /// Whether each of its nodes works in a directory of its own.
+    /// Whether each node has its own working directory.
     pub own_dirs: bool,
-    /// Whether each of its nodes has a simulated disk.
+    /// Whether each node has a simulated disk.
     pub disks: bool,
-    /// Whether it can fill these disks.
+    /// Whether the test can fill up the simulated disks.
     pub fillable: bool,
-    /// Whether it has a network of its own.
+    /// Whether the test has a network of its own.
     pub network: bool,
-    /// Its body.
+    /// The body of the test.
     pub body: Body,
 }
 
@@ -154,7 +155,7 @@ impl Test {
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
 
-    /// Its path within the crate, as libtest lists it.
+    /// The test's path within the crate, as libtest lists it.
     pub(crate) fn path(&self) -> String {
         match self.module.split_once("::") {
             Some((_, module)) => format!("{module}::{}", self.name),
@@ -162,36 +163,39 @@ impl Test {
         }
     }
 
-    /// Its path with the name of the crate, as remote functions are shown.
+    /// The test's path including the crate name, in the form in which remote functions are shown.
     pub(crate) fn whole_path(&self) -> String {
         format!("{}::{}", self.module, self.name)
     }
 
-    /// What its source calls the node of this rank, such as `nodes[1]`.
+    /// The expression by which the test's source code refers to the node with this rank, such as `nodes[1]`.
     pub(crate) fn label(&self, rank: usize) -> String {
         let mut parameters = self.requires.iter().zip(self.parameters);
         let nodes = parameters.find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
         format!("{}[{rank}]", nodes.map_or("nodes", |(_, name)| name))
     }
 
-    /// The runtime of its body. `has_inits` says whether hooks run there before the body.
+    /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same runtime before the
+    /// body.
     pub(crate) fn runtime(&self, has_inits: bool) -> RuntimeSpec {
         if self.is_synchronous && (has_inits || self.each.is_some()) {
-            // The tasks that those have spawned keep running while the body blocks its thread.
+            // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running while the body blocks
+            // its own thread.
             return RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: Some(1) };
         }
         RuntimeSpec { flavor: self.flavor, worker_threads: self.worker_threads }
     }
 }
 
-/// The tests in the order of the sources.
+/// Returns all tests, sorted by source location.
 pub(crate) fn tests() -> Vec<&'static Test> {
     let mut tests: Vec<_> = TESTS.iter().collect();
     tests.sort_by_key(|test| (test.place, test.module, test.name));
     tests
 }
 
-/// Whether this is a test executable. Its main runs tests, and must not run in a node.
+/// Whether this is a test executable. The `main` function of such an executable runs tests, so it must not run in a
+/// node.
 pub(crate) fn is_test_executable() -> bool {
     !TESTS.is_empty()
 }

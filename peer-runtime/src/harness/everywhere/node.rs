@@ -1,5 +1,5 @@
-//! The node's side of an `everywhere` test. The body has its own thread and runtime, so a body that blocks does not
-//! block the control of its node.
+//! The node's side of an `everywhere` test. The body has its own thread and runtime, so the node keeps answering the
+//! origin even if the body blocks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc};
@@ -26,19 +26,20 @@ use crate::util::timeouts::PLACE;
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
-/// The rank that made a comment, and its text.
+/// A comment from a rank: the rank number and the comment text.
 pub(super) type Comment = (usize, String);
 
 /// The test that a node runs, and its rank.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
-    /// Module and name identify the test: the node runs the same executable.
+    /// The test's module. The module and the name identify the test, because the node runs the same executable as the
+    /// origin.
     pub(super) module: String,
     pub(super) name: String,
     pub(super) rank: usize,
     /// The full names of all ranks.
     pub(super) names: Vec<String>,
-    /// For each rank, the number of its process in the addresses of mailboxes.
+    /// For each rank, the number that identifies its process in mailbox addresses.
     pub(super) homes: Vec<u128>,
     /// Receives the comments of all ranks.
     pub(super) comments: Address<Comment>,
@@ -81,8 +82,9 @@ pub(super) fn is_failing() -> bool {
     panic::have_happened() || failure::has_been_made()
 }
 
-/// Runs the body of a test in this node. It decodes the job and encodes the result itself. Both sides are the same
-/// build, so one encoding is enough, and the two types are not compiled for all encodings of [`answer`].
+/// Runs the body of a test in this node. This function decodes the job and encodes the result itself, because both
+/// sides are the same build and need only one encoding. This avoids compiling the two types for every encoding that
+/// [`answer`] supports.
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
         Ok(job) => run(job).await,
@@ -112,7 +114,7 @@ async fn run(job: Job) -> Result<(), RankError> {
     }
     let outcome = outcome.await.unwrap_or_else(|_| Err(failed("the thread of the test body has finished".to_owned())));
     if outcome.is_ok() {
-        // A failed rank skips this and reports at once. The origin then ends its node.
+        // Only a rank that passed ends its scope. A failed rank reports at once, and the origin then stops its node.
         scope::root().end("the test body has finished").await;
     }
     outcome
@@ -130,13 +132,14 @@ fn failed(text: String) -> RankError {
     RankError::Failed { text, place: None, infrastructure: false, at: SystemTime::now() }
 }
 
-/// Lets the origin ask where the body on this thread is. Returns what [`awaits::observed`] needs.
+/// Lets the origin ask for the current source location of the body that runs on this thread. Returns the arguments for
+/// [`awaits::observed`].
 fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
     let (say, said) = mpsc::channel();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
-        // It blocks its thread, or waits in a future.
+        // First check whether the body blocks its thread. Otherwise ask where its future is waiting.
         thread.path().or_else(|| {
             asked.notify_one();
             said.lock().recv_timeout(PLACE).ok()?
@@ -150,7 +153,7 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
 fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
     let runtime = match test.runtime(false).build(os::watch_this_thread) {
         Ok(runtime) => runtime,
-        // Fails, here and below, if the origin has given up.
+        // Sending fails, here and below, if the origin has stopped waiting for the result.
         Err(error) => return drop(done.send(Err(failed(format!("cannot start the tokio runtime: {error}"))))),
     };
     let inputs = Inputs { rank: Some(rank), ..Inputs::default() };
@@ -167,7 +170,7 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
             }
         }),
     };
-    // The result goes out before the runtime is dropped, which may take long.
+    // Send the result before dropping the runtime, because the drop may take a long time.
     drop(done.send(result));
 }
 

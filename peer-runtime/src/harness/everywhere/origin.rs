@@ -13,11 +13,11 @@ use crate::scope::{self, Scope};
 use crate::util::io_thread::{self, Pending};
 use crate::util::timeouts::{Deadline, NAMES, UNLIMITED};
 
-/// From the first failure of a rank until the test stops waiting for other ranks that are failing: one of them may be
-/// the cause.
+/// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may be
+/// the first cause.
 const FIRST_CAUSE: Duration = Duration::from_secs(1);
 
-/// A name that no test uses by accident.
+/// The name of the mailbox for the ranks' comments, chosen so that no test uses it by accident.
 const COMMENTS: &str = "peer: comments of ranks";
 
 /// The encoded result of a rank, or why its call failed.
@@ -43,7 +43,8 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}
     ranks.settle().await;
     ranks.last_comments().await;
-    // The report lists the ranks that were still running. Their calls would list them again.
+    // Drop the pending calls. The report already lists the ranks that were still running, and would list them again as
+    // calls in flight.
     ranks.calls.clear();
     match ranks.first_cause() {
         None => Ok(()),
@@ -58,7 +59,7 @@ impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
         let comments = scope::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
-        // Each node sends this number in its hello.
+        // Each node has sent its `home` number, which is part of its mailbox addresses, in its hello message.
         let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
@@ -83,7 +84,7 @@ impl Ranks {
         loop {
             tokio::select! {
                 biased;
-                // Comments come first: a rank sends them before its result.
+                // Poll comments first, because a rank sends its comments before its result.
                 Ok(said) = self.comments.recv_within(UNLIMITED) => self.take(said),
                 ended = io_thread::within(deadline, io_thread::next(&mut self.calls)) => {
                     let Some(Some((rank, outcome))) = ended else { return false };
@@ -139,7 +140,8 @@ impl Ranks {
             }
         }
         while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {}
-        // Before the end of a node that crashed is reported, its frames get names.
+        // Wait longer for nodes that have crashed: their exit is reported only after their stack frames have been
+        // symbolized.
         let named = Deadline::after(NAMES);
         while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].current())) && self.next(named).await {}
     }
@@ -161,7 +163,7 @@ impl Ranks {
     }
 }
 
-/// Restricts the barriers of the test to the ranks until it is dropped.
+/// A guard that restricts the test's barriers to the ranks while it is alive.
 struct OwnBarriers(Scope);
 
 impl OwnBarriers {

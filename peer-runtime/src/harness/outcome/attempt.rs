@@ -19,23 +19,23 @@ use crate::scope::{self, Attachment, Line, Scope, lane};
 /// How one attempt of a test or a hook ended, with everything that a report shows about it.
 #[derive(Default)]
 pub(crate) struct AttemptOutcome {
-    /// Why it did not pass. For a test with `#[should_panic]` also the panic that made it pass.
+    /// Why the attempt did not pass. For a test with `#[should_panic]`, this also holds the expected panic.
     pub(crate) problem: Option<Problem>,
     /// What went wrong on a node before the attempt failed.
     pub(crate) first_cause: Option<FirstCause>,
-    /// What else was found, and may have nothing to do with the failure.
+    /// Other findings, which may be unrelated to the failure.
     pub(crate) asides: Vec<Counted>,
-    /// For a test this includes the hooks before it, but not those after it.
+    /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
     pub(crate) took: Duration,
     pub(crate) peers: Peers,
     pub(crate) labels: Labels,
-    /// What the test itself printed and tried.
+    /// The test's own timeline entries: the lines that it printed and the checks that it tried.
     pub(crate) lane: Vec<lane::Entry>,
-    /// The value of `PEER_SEED` that repeats its faults.
+    /// The value of `PEER_SEED` that reproduces the attempt's faults.
     pub(crate) seed: Option<u64>,
     /// The output of the peers and the panics of the test.
     pub(crate) output: Vec<Line>,
-    /// The texts of `peer::comment`, and what the harness adds about crashes and leaks.
+    /// The comments from `peer::comment`, and the harness's remarks about crashes and leaks.
     pub(crate) comments: Vec<String>,
     /// The directory of the attempt, if it is kept.
     pub(crate) directory: Option<PathBuf>,
@@ -43,15 +43,16 @@ pub(crate) struct AttemptOutcome {
     pub(crate) blocked: Vec<Blocked>,
     /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
     pub(crate) later: Vec<(String, Problem)>,
-    /// The reason of a `peer::skip` that had no effect, because a spawned task or thread called it.
+    /// The reason that was passed to a `peer::skip` call which had no effect, because it came from a spawned task or
+    /// thread.
     pub(crate) lost_skip: Option<String>,
-    /// When the body failed.
+    /// The time at which the body failed.
     pub(crate) failed_at: Option<Instant>,
-    /// Whether the comments and the attachments have the traffic of its network.
+    /// Whether the network traffic report has already been added to the comments and attachments.
     pub(crate) has_network_report: bool,
     /// The operations that show why a history is invalid.
     pub(crate) counterexample: Vec<Span>,
-    /// Set if a nemesis ran.
+    /// The information for replaying the fault schedule, if a nemesis ran.
     pub(crate) replay: Option<Replay>,
     /// Further files for the bundle.
     pub(crate) attachments: Vec<Attachment>,
@@ -61,7 +62,7 @@ pub(crate) struct AttemptOutcome {
 }
 
 impl AttemptOutcome {
-    /// Copies the files of the nodes for the bundle. Only the first call counts.
+    /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
         self.keep_traffic(scope);
         (self.attachments, self.lane) = (scope.attachments(), scope.lane().entries());
@@ -82,14 +83,15 @@ impl AttemptOutcome {
         if self.has_network_report || self.problem.as_ref().is_some_and(Problem::is_skip) {
             return;
         }
-        // The loss of the switch is reported by itself.
+        // Ignore the error: the loss of the network switch is reported separately.
         let NetworkReport { doubts, traffic, files } = scope.network().report(true).unwrap_or_default();
         self.has_network_report = true;
         self.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
         files.into_iter().for_each(|(name, content)| scope.attach(name, content));
     }
 
-    /// Finds the first cause of the problem, from the peers and the output. Comments say what could not be seen.
+    /// Finds the first cause of the problem from the peers and their output. Adds comments about what could not be
+    /// inspected.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
         let Some(problem) = &self.problem else { return };
         self.failed_at = Some(failed_at);
@@ -99,7 +101,7 @@ impl AttemptOutcome {
         let evidence = Failure { scope, peers: &self.peers, output: &self.output, problem, at: failed_at }.evidence();
         Diagnosis { cause: self.first_cause, asides: self.asides } = ranking::rank(&evidence);
         let head = self.first_cause.as_ref().and_then(FirstCause::head);
-        // Once a line is known, only the bundle says what else is missing.
+        // Comment on missing evidence only if no source line was found. Otherwise only the bundle mentions the gaps.
         if evidence.symptom.has_waited && head.is_none_or(|head| head.sites().is_empty()) {
             let nodes = self.peers.stacks.nodes().into_iter();
             self.comments.extend(nodes.flat_map(|node| node.notes).collect::<BTreeSet<_>>());
@@ -109,20 +111,20 @@ impl AttemptOutcome {
         }
     }
 
-    /// Whether something was wrong on a node, whatever the test did.
+    /// Whether the diagnosis proves that something was wrong on a node, regardless of what the test did.
     pub(crate) fn has_proof(&self) -> bool {
         self.first_cause.as_ref().is_some_and(|cause| cause.class() == Class::Proof)
     }
 
-    /// Adds what the peers of other tests have printed between the beginning of this attempt and its failure.
+    /// Adds the output that other tests' peers printed between the start of this attempt and its failure.
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
         let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
         self.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
-        // Stable: lines of the same time stay in their order.
+        // The sort is stable, so lines with the same timestamp keep their order.
         self.output.sort_by_key(|line| line.at);
     }
 
-    /// Names the peers whose tracing may have contributed to a failure.
+    /// Adds a comment for each peer whose tracing may have contributed to the failure.
     pub(crate) fn note_tracing(&mut self) {
         let peers = self.peers.own.iter().chain(&self.peers.of_groups);
         self.comments.extend(peers.filter_map(|peer| peer.tracing_remark()));
@@ -153,7 +155,7 @@ impl AttemptOutcome {
 /// A thread that was still blocked some time after its scope ended, and was abandoned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Blocked {
-    /// The hook that blocks the thread. `None` if the reported test or hook itself does.
+    /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or hook itself.
     pub(crate) hook: Option<String>,
     /// How long the harness waited for the thread.
     pub(crate) after: Duration,

@@ -16,7 +16,7 @@ use crate::origin::Snapshot;
 use crate::scope::{Line, PrintedPanic, Scope, UnlinkedExit};
 use crate::stacks::hang::{Chain, Hang};
 
-/// A failure within this time after an error of `eventually` is that error.
+/// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
 const AT_ONCE: Duration = Duration::from_millis(250);
 
 /// A failed attempt.
@@ -29,10 +29,11 @@ pub(super) struct Failure<'a> {
 }
 
 impl Failure<'_> {
-    /// Leaves out events that the test knows of, or that its failure shows.
+    /// Collects the evidence. Omits events that the test has already observed, or that its failure message already
+    /// shows.
     pub(super) fn evidence(&self) -> Evidence {
         let (text, mut hang) = (self.problem.to_string(), self.peers.stacks.hang());
-        // The error of a client may have the address of its server.
+        // A client's error message may contain the server's address, so put the requests to a mentioned port first.
         hang.requests.sort_by_key(|request| !mentions(&text, &format!(":{}", request.port)));
         let symptom = self.symptom(&text);
         let (exits, calls) = (self.exits(), self.calls(&hang, &text));
@@ -44,7 +45,8 @@ impl Failure<'_> {
         Evidence { symptom, exits, panics, hang, calls, returned, facts, place }
     }
 
-    /// Several nodes may have returned an equal error. The failure names the right one, or else it is the last one.
+    /// Finds the remote function whose error appears in the failure message `text`. If several nodes returned an equal
+    /// error, prefers a node that the message names, and then the latest error.
     fn returned(&self, text: &str) -> Option<Returned> {
         let all = self.peers.all().filter_map(|peer| Some((peer, peer.returned_error()?)));
         let shown = all.filter(|(_, error)| error.at >= self.scope.since() && error.is_in(text));
@@ -57,7 +59,7 @@ impl Failure<'_> {
         })
     }
 
-    /// `text` is the failure. It may quote the errors of any client.
+    /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
     fn symptom(&self, text: &str) -> Symptom {
         let error = self.problem.error();
         let is_of_node = |error: &Error| error.is_panic() || error.is_boot_failed() || error.down_reason().is_some();
@@ -106,18 +108,20 @@ impl Failure<'_> {
     }
 
     fn panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
-        // A panic that the test received may have left a lock that later calls cannot take.
+        // If the failure mentions a poisoned lock, include panics that the test received as errors: such a panic may
+        // have poisoned the lock.
         let printed = self.peers.panics.of_test(self.scope, self.output, client_errors::is_poisoned_lock(text));
         let own = self.problem.location().unwrap_or_default();
         let panic = |(at, panic): (usize, &PrintedPanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone().unwrap_or_default());
-            // The last output of a node may be read after its end.
+            // A node's last output may be read after the node has exited, so a panic on such a node always counts as
+            // earlier than the failure.
             let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
             if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
                 return None;
             }
             let next = printed[at + 1..].iter().find(|next| next.node == panic.node);
-            // A panic closes connections, so the test may fail before the process has ended.
+            // A panic closes connections, so the test may fail before the panicking process has exited.
             let has_crashed = |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
             let is_past = |peer: &Snapshot| {
                 peer.process().is_some()
@@ -161,13 +165,14 @@ impl Failure<'_> {
     }
 }
 
-/// Whether it only says that another panic cannot unwind.
+/// Whether this panic is only the standard library's notice that another panic cannot unwind.
 fn is_abort_notice(panic: &PrintedPanic) -> bool {
     panic.message.as_deref().is_some_and(|message| last_words::ABORTING.contains(&message))
         || panic.location.contains("core/src/panicking.rs")
 }
 
-/// Whether it says that the panic before it happened during another one.
+/// Whether this panic is the standard library's notice that the preceding panic happened while its thread was already
+/// unwinding.
 fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
     panic.message.as_deref() == Some(last_words::IN_CLEANUP)
 }

@@ -10,76 +10,79 @@ use crate::stacks::hang::{Chain, Hang};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Evidence {
     pub(super) symptom: Symptom,
-    /// The ends of peers that the test did not ask for. Oldest first.
+    /// The peer exits that the test did not request, oldest first.
     pub(super) exits: Vec<Exit>,
-    /// The panics that no program has caught, and that the failure does not show itself. Oldest first.
+    /// The uncaught panics that the failure message does not already show, oldest first.
     pub(super) panics: Vec<Panic>,
     pub(super) hang: Hang,
     pub(super) calls: Vec<Call>,
-    /// The error of a remote function that the failure shows.
+    /// The error that a remote function returned, if the failure message contains it.
     pub(super) returned: Option<Returned>,
     pub(super) facts: NodeFacts,
-    /// Where the test itself was when its time was over.
+    /// The source location at which the test itself was waiting when it timed out.
     pub(super) place: Option<String>,
 }
 
-/// What the test saw.
+/// How the failure appeared to the test.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Symptom {
-    /// Whether it waited for something that did not happen in time.
+    /// Whether the test waited for something that did not happen in time.
     pub(super) has_waited: bool,
-    /// Whether it was repeating a check that ended quickly, so that it waited for no request.
+    /// Whether the test was polling with a check that returned quickly, which means that it was not waiting for a
+    /// request.
     pub(super) is_polling: bool,
     pub(super) is_barrier: bool,
     pub(super) is_lost_connection: bool,
-    /// Whether it is the panic, the crash or the failed boot of a node, and so says why.
+    /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.
     pub(super) is_explained: bool,
-    /// The nodes that it names.
+    /// The nodes that the failure message mentions.
     pub(super) nodes: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Exit {
     pub(crate) node: NodeId,
-    /// Continues the name of the node: `went down: exit status 3`.
+    /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
     pub(crate) what: String,
     /// The exit status or the signal.
     pub(crate) status: String,
     pub(crate) location: Option<Location>,
-    /// The time until the failure.
+    /// How long before the test's failure the peer exited.
     pub(crate) before: Duration,
-    /// Otherwise it is a tool that has finished.
+    /// Whether the peer crashed. If false, the peer is a tool that has finished its work.
     pub(super) is_crash: bool,
-    /// After a panic, a process exits or aborts. Another signal has another reason.
+    /// Whether a panic could have caused this exit. A panic makes a process exit or abort, so any signal other than
+    /// SIGABRT has a different cause.
     pub(super) may_follow_panic: bool,
     pub(super) relation: Relation,
 }
 
-/// What a peer that went down has to do with the test.
+/// How a peer that went down is related to the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
     Linked,
-    /// It is not linked, and the test has no other node.
+    /// The peer is not linked, but it is the test's only node.
     Only,
-    /// It is not linked, so the test may not use it.
+    /// The peer is not linked, so the test might not be using it.
     Unlinked,
-    /// It is not linked, and a test has expected its end.
+    /// The peer is not linked, and a test has expected its exit.
     Expected,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Panic {
     pub(crate) node: NodeId,
-    /// The user's line, if that is known.
+    /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
+    /// known.
     pub(crate) location: Location,
-    /// The library's line, if `location` is that of its caller.
+    /// The line in the library that panicked, if `location` points to the library's caller.
     pub(crate) raised_at: Option<Location>,
     /// Whether `location` is in a library, and a backtrace would show the user's line.
     pub(crate) lacks_backtrace: bool,
     pub(crate) message: String,
-    /// The time until the failure.
+    /// How long before the test's failure the panic happened.
     pub(crate) before: Duration,
-    /// The exit status or the signal, if the panic has ended its node.
+    /// The exit status or the signal, if the panic terminated the node.
     pub(crate) status: Option<String>,
     pub(super) role: Role,
 }
@@ -87,11 +90,11 @@ pub(crate) struct Panic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     Original,
-    /// An earlier panic may have caused it: it is about a poisoned lock or a closed channel.
+    /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.
     Consequence,
-    /// It happened while its thread unwound from an earlier panic, so the process aborted.
+    /// The panic happened while its thread was unwinding from an earlier panic, so the process aborted.
     InCleanup,
-    /// Its process has crashed since, and the test went on.
+    /// The process that panicked has since crashed, and the test continued after that crash.
     Past,
 }
 
@@ -100,14 +103,16 @@ pub(super) enum Role {
 pub(crate) struct Call {
     pub(crate) node: NodeId,
     pub(crate) function: String,
-    /// Where it is, with its callers, in the words of the node.
+    /// The node's description of where the function currently is, including its callers.
     pub(crate) place: String,
     pub(crate) location: Option<Location>,
-    /// Begins with the thread or the task that runs it. Empty if that was not found.
+    /// The wait chain that starts at the thread or task that runs the function. Empty if that thread or task was not
+    /// found.
     pub(crate) chain: Chain,
-    /// Otherwise a cast has started it, and it may be a whole server.
+    /// Whether a caller is waiting for the result. If false, a cast started the function, which may be a long-running
+    /// server.
     pub(super) is_awaited: bool,
-    /// Whether the failure names this function.
+    /// Whether the failure message mentions this function.
     pub(super) is_named: bool,
 }
 
@@ -117,6 +122,6 @@ pub(crate) struct Returned {
     pub(crate) node: NodeId,
     pub(crate) function: String,
     pub(crate) text: String,
-    /// The `?` in the function.
+    /// The source location of the `?` that returned the error.
     pub(crate) location: Option<Location>,
 }

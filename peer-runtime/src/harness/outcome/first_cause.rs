@@ -1,4 +1,4 @@
-//! Why an attempt failed, as far as the evidence says. All reports render this value.
+//! Why an attempt failed, as far as the evidence shows. All report formats render this value.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use crate::diag::location::Location;
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Chain, Cycle, End, Missing, Party, Request};
 
-/// What a report says before the failure that the test saw.
+/// The diagnosis that a report prints before the failure that the test saw.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FirstCause {
-    /// What is wrong whatever the test did. The first one is the cause.
+    /// Findings that are defects regardless of what the test did. The first entry is reported as the cause.
     pub(crate) proofs: Vec<Counted>,
-    /// Where the test, or what it had asked for, was waiting. These are facts, and no blame.
+    /// Where the test, or a call or request that it made, was waiting. These findings state facts and assign no blame.
     pub(crate) paths: Vec<Counted>,
-    /// Empty if there is a proof, like the rest.
+    /// Possible causes. This field, `missing` and `facts` are empty if there is a proof.
     pub(crate) candidates: Vec<Counted>,
     pub(crate) missing: Vec<Missing>,
     pub(crate) facts: NodeFacts,
@@ -37,16 +37,17 @@ pub(crate) enum Finding {
     /// A signal has stopped the node.
     Stopped(NodeId),
     Cycle(Cycle),
-    /// Its first party spins, blocks its runtime, or waits where most healthy servers do not for long.
+    /// A wait chain whose first thread or task spins, blocks its runtime, or waits at a point where healthy servers
+    /// rarely wait for long.
     Chain(Chain),
     Request(Request),
     Call(Call),
     Returned(Returned),
-    /// The test itself was waiting at this place.
+    /// The test itself was waiting at this source location.
     Test(String),
 }
 
-/// A finding, and the other nodes that have an equal one.
+/// A finding, together with the other nodes on which an equal finding was made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Counted {
     pub(crate) finding: Finding,
@@ -67,7 +68,7 @@ impl FirstCause {
         self.proofs.first().or(self.paths.first()).map(|it| &it.finding)
     }
 
-    /// The node that it blames, or that runs the function which the test has called.
+    /// The node that the leading finding blames, or the node that runs the function which the test called.
     #[cfg(feature = "harness")]
     pub(crate) fn node(&self) -> Option<&NodeId> {
         self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()
@@ -78,7 +79,7 @@ impl FirstCause {
         self.head().is_some_and(|head| head.before().is_none() && !matches!(head, Finding::Returned(_)))
     }
 
-    /// The time from the cause until the test failed. `None` for a cause that lasts.
+    /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a deadlock.
     pub(crate) fn before(&self) -> Option<Duration> {
         self.head()?.before()
     }
@@ -105,7 +106,7 @@ impl Finding {
         }
     }
 
-    /// The threads and tasks that it shows in order.
+    /// The threads and tasks in the finding's wait chain or cycle, in order.
     pub(crate) fn parties(&self) -> &[Party] {
         match self {
             Self::Cycle(cycle) => &cycle.members,
@@ -116,7 +117,7 @@ impl Finding {
         }
     }
 
-    /// Whether it shows this thread or task, or an equal one.
+    /// Whether the finding includes this thread or task, or an equivalent one.
     pub(super) fn shows(&self, party: &Party) -> bool {
         let unordered = match self {
             Self::Cycle(Cycle { waiters: parties, .. })
@@ -128,7 +129,7 @@ impl Finding {
         self.parties().iter().chain(unordered).any(|it| it.is_alike(party))
     }
 
-    /// Its source locations, each with its node. The most important one comes first.
+    /// The finding's source locations, each with its node. The most important location comes first.
     pub(crate) fn sites(&self) -> Vec<(&NodeId, &Location)> {
         let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));
         match self {
@@ -136,7 +137,7 @@ impl Finding {
             Self::Returned(it) => it.location.iter().map(|location| (&it.node, location)).collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
             Self::Call(call) => call.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect(),
-            // A chain is most telling where it ends.
+            // The end of a request's wait chain is the most informative part, so list it first.
             Self::Request(_) => of_parties.rev().collect(),
             _ => of_parties.collect(),
         }

@@ -1,5 +1,5 @@
-//! What is notable about the nodes of a failed test, whatever they run: limits that they are near, and errors that they
-//! have logged. These are facts, and accuse no node.
+//! Notable facts about the nodes of a failed test, whatever program they run: resource limits that they are close to,
+//! and errors that they have logged. These facts do not blame any node.
 
 mod error_lines;
 mod pressure;
@@ -16,13 +16,15 @@ use crate::scope::Line;
 /// The notable facts about the nodes of a test. Healthy nodes have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeFacts {
-    /// Each finding with the nodes that have it. Those at a limit come first.
+    /// Each kind of resource pressure, with the nodes that are under it. Pressures that have reached a limit come
+    /// first.
     pub(crate) pressures: Vec<(Pressure, Vec<NodeId>)>,
     pub(crate) errors: ErrorLines,
 }
 
 impl NodeFacts {
-    /// Finds the facts about `nodes` in their readings, and in what they printed `until` the failure.
+    /// Finds the facts about `nodes` in their resource readings and in their output up to `until`, the time of the
+    /// failure.
     pub(crate) fn of(readings: &Readings, nodes: &[NodeId], output: &[Line], until: Duration) -> Self {
         let mut pressures: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
         for node in nodes {
@@ -40,7 +42,7 @@ impl NodeFacts {
         self.pressures.is_empty() && self.errors.kept.is_empty()
     }
 
-    /// The first node that has used up its descriptors, or the memory that its own limits allow.
+    /// The first node that has run out of file descriptors, or has reached one of its own memory limits.
     pub(crate) fn has_exhausted(&self) -> Option<&NodeId> {
         self.pressures.iter().find(|(pressure, _)| pressure.is_at_limit())?.1.first()
     }

@@ -1,4 +1,5 @@
-//! The panics in the nodes of a failed test: those that they print, log, or list on request.
+//! Collects the panics in the nodes of a failed test, from the nodes' output, from their log lines, and by asking the
+//! nodes.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -18,23 +19,24 @@ use crate::util::truncate;
 /// How long the nodes of a failed test may take to list their panics.
 const PANIC_LIST: Duration = Duration::from_millis(500);
 
-/// How many logged panics are read, and how many bytes of a message.
+/// The maximum number of panics that are read from log lines, and the maximum length of a panic message in bytes.
 const LOGGED: usize = 256;
 const MESSAGE: usize = 300;
 
-/// What the nodes say about their panics.
+/// The information that the nodes returned when they were asked about their panics.
 #[derive(Clone, Default)]
 pub(crate) struct NodePanics {
-    /// Those that a server's own hook kept from being printed as usual.
+    /// Panics that were not printed in the usual form, because the server installed its own panic hook.
     unprinted: Vec<PrintedPanic>,
-    /// The node and the location of those that their programs have caught.
+    /// The node name and source location of each panic that the node's program caught.
     caught: BTreeSet<(String, String)>,
-    /// For those inside a library: the node, the location, and that of the user's call.
+    /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
+    /// code.
     callers: Vec<(String, String, String)>,
 }
 
 impl NodePanics {
-    /// Asks the nodes that still run.
+    /// Asks the nodes that are still running for their panics.
     pub(super) fn ask<'a>(scope: &Scope, peers: impl Iterator<Item = &'a Snapshot>, deadline: Deadline) -> Self {
         let (mut all, printed): (_, Vec<_>) =
             (Self::default(), scope.and_outer().flat_map(Scope::printed_panics).collect());
@@ -72,11 +74,11 @@ impl NodePanics {
         all
     }
 
-    /// The panics since the test began that no program has caught, oldest first. Those that a caller received as an error
-    /// count only `with_received`.
+    /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error
+    /// are included only if `with_received` is true.
     pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
         let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
-        // The usual lines of a panic may have arrived after the list.
+        // Remove duplicates: a panic's normal output may have arrived after the node returned its list of panics.
         let is_new = |all: &[PrintedPanic], it: &PrintedPanic| {
             let is_same = |known: &PrintedPanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
             !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
@@ -89,7 +91,7 @@ impl NodePanics {
         all
     }
 
-    /// The user's line behind a panic in a library.
+    /// Finds the line in the user's code that called the library in which `panic` happened.
     pub(super) fn caller(&self, panic: &PrintedPanic, output: &[Line], stacks: &Stacks) -> Caller {
         let PrintedPanic { node, location, .. } = panic;
         if !is_in_library(location) {
@@ -108,11 +110,11 @@ impl NodePanics {
     }
 }
 
-/// Who has called the library in which a panic happened.
+/// The user code that called the library in which a panic happened.
 #[derive(Default)]
 pub(super) struct Caller {
     pub(super) location: Option<Location>,
-    /// Whether a backtrace would tell, and the node has printed none.
+    /// Whether the caller is unknown and the node has printed no backtrace, which would reveal it.
     pub(super) lacks_backtrace: bool,
 }
 
@@ -120,7 +122,8 @@ fn is_in_library(location: &str) -> bool {
     location.contains(".rs:") && !StackFrame::at(String::new(), location, "").is_of_user()
 }
 
-/// The newest panics in the log lines of a scope that began at `since`.
+/// Returns the most recent panics that appear in log lines. `since` is the start time of the scope that `output`
+/// belongs to.
 fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic> {
     let lines =
         output.iter().enumerate().rev().filter(|(_, line)| !line.node.is_empty() && line.text.contains("panic"));

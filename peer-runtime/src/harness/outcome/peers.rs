@@ -23,22 +23,22 @@ pub(crate) struct Peers {
     pub(crate) barriers: Vec<String>,
     /// The peers of the groups around the test.
     pub(crate) of_groups: Vec<Snapshot>,
-    /// The peers that other tests have started, and that it may depend on. Their stacks are not taken.
+    /// Peers that other tests have started, and that this test may depend on. Their stacks are not captured.
     pub(crate) shared: Vec<Snapshot>,
-    /// The lasting faults that were injected until then.
+    /// The long-lasting faults that had been injected when the attempt ended.
     pub(crate) bands: Vec<BandSpan>,
-    /// The stacks of the running ones, if the test failed.
+    /// The stacks of the peers that were still running, if the test failed.
     pub(crate) stacks: Stacks,
     pub(crate) panics: NodePanics,
-    /// What they used of their limits, if the test failed.
+    /// The resource usage and the limits of the peers, if the test failed.
     pub(crate) readings: Readings,
-    /// Where the test itself was when its time was over.
+    /// The source location at which the test itself was waiting when it timed out.
     pub(crate) place: Option<String>,
-    /// The async functions that were waiting then.
+    /// The async functions that were waiting in the nodes when the snapshot was taken.
     pub(crate) awaits: Vec<FunctionPlace>,
 }
 
-/// A node, a function that it runs, and where the function is.
+/// A node name, a function that the node is running, and the function's current source location.
 pub(crate) type FunctionPlace = (String, String, String);
 
 impl Peers {
@@ -50,7 +50,8 @@ impl Peers {
         Self { since, own, barriers, of_groups, shared, bands: scope.bands(), ..Self::default() }
     }
 
-    /// Like [`of`](Self::of). After a failure, also takes the stacks: the cause may be on another node.
+    /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the cause may be on
+    /// another node.
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let is_failure = |problem: &&Problem| !problem.is_skip();
         let Some(problem) = problem.filter(is_failure) else { return Self::of(scope) };
@@ -62,13 +63,14 @@ impl Peers {
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
     }
 
-    /// Keeps the evidence of requests that hang, for [`after`](Self::after), until the result is dropped.
+    /// Records evidence about hanging requests for [`after`](Self::after), until the returned `Watch` is dropped.
     pub(crate) fn watch(scope: &Scope) -> Watch {
         let scope = scope.clone();
         Watch::start(move || scope.and_outer().flat_map(Scope::peers).filter_map(|peer| peer.process()?.1).collect())
     }
 
-    /// Like [`of`](Self::of), with the stacks and, if wanted, the places of async functions.
+    /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds where async functions
+    /// are waiting.
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
         peers.stacks.inspect(Instant::now(), false, &peers.functions());
@@ -85,7 +87,8 @@ impl Peers {
             peer.map(|peer| peer.copied_stacks(deadline)).unwrap_or_default()
         };
         let stacks = Stacks::of(peers.all().filter_map(|peer| Some((peer.id(), peer.process()?.1))).collect(), ask);
-        // The threads of a node do not show where its async functions wait. To find that out runs code of the user.
+        // Thread stacks do not show where async functions wait. Asking a node for that runs user code, so do it only on
+        // request.
         let waiting = peers.all().filter(|peer| with_awaits && !peer.is_at_barrier());
         let awaits = waiting.flat_map(|peer| {
             let places = peer.places(deadline).into_iter();
@@ -98,12 +101,12 @@ impl Peers {
         self.all().chain(&self.shared).next().is_some()
     }
 
-    /// All peers, in the order of a report.
+    /// All peers, in the order in which a report lists them.
     pub(crate) fn listed(&self) -> impl Iterator<Item = &Snapshot> {
         self.all().chain(&self.shared)
     }
 
-    /// The node with this name, which may be none of these peers.
+    /// Returns the id of the node with this name. The node does not have to be one of these peers.
     pub(super) fn id(&self, name: &str) -> NodeId {
         self.listed().find(|peer| peer.name() == name).map_or_else(|| NodeId::named(name), Snapshot::id)
     }
@@ -112,7 +115,7 @@ impl Peers {
         self.own.iter().chain(&self.of_groups)
     }
 
-    /// Where the threads of the nodes were, and their async functions.
+    /// Describes where the nodes' threads were, and where their async functions were waiting.
     #[cfg(feature = "harness")]
     pub(crate) fn places(&self) -> String {
         let awaits = self.awaits.iter();
@@ -120,16 +123,16 @@ impl Peers {
         self.stacks.text() + &awaits.collect::<String>()
     }
 
-    /// The remote functions, for a look at the stacks.
+    /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
-        // The call of a rank has its number after the path.
+        // Strip the rank number that follows the function path in the name of a rank's call.
         let path = |call: &str| call.split(' ').next().unwrap_or(call).to_owned();
         let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), path(call))));
         Functions { remote: registry::paths(), in_flight: in_flight.collect() }
     }
 
-    /// The functions that the nodes ran.
+    /// The remote functions that the nodes were running, with their current source locations.
     pub(crate) fn running(&self) -> Vec<FunctionPlace> {
         if self.stacks.is_empty() && self.awaits.is_empty() {
             return Vec::new();

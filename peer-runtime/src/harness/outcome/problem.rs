@@ -24,17 +24,17 @@ pub(crate) enum Problem {
     Rank(Box<RankFailure>),
     /// One of the nodes did not boot.
     Boot(Error),
-    /// A linked peer went down. Holds its report.
+    /// A linked peer went down. The string describes the peer's exit.
     Crashed(String),
-    /// It exceeded its timetrap.
+    /// The test or hook exceeded its timetrap.
     TimedOut(Duration),
-    /// Cleanup took longer than the time that an interrupt leaves it.
+    /// Cleanup did not finish within the grace period after an interrupt.
     GraceExpired(Duration),
     /// The test passed, but its peers leaked processes.
     Leaked(Vec<Leak>),
     /// The test passed, but linked peers crashed and the test did not notice.
     UnnoticedCrash(Vec<Arc<UnexpectedExit>>),
-    /// `peer::skip`, with its reason.
+    /// The body called `peer::skip` with this reason.
     Skipped(String),
     /// A hook before the test did not pass.
     Init { hook: String, problem: Box<Self> },
@@ -44,7 +44,7 @@ pub(crate) enum Problem {
     Drop(Box<Self>),
     /// The run was interrupted.
     Interrupted,
-    /// No thread or no runtime could be started for it.
+    /// The thread or the runtime for the attempt could not be started.
     NotRun(String),
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum Problem {
 #[derive(Clone, Debug)]
 pub(crate) struct PanicProblem {
     pub(crate) message: String,
-    /// When and where it happened, if this crate's panic hook saw it.
+    /// When the panic happened. This field and `location` are set only if this crate's panic hook saw the panic.
     pub(crate) at: Option<SystemTime>,
     pub(crate) location: Option<String>,
     /// The panic with its backtrace, if panics are recorded for the report.
@@ -60,7 +60,7 @@ pub(crate) struct PanicProblem {
 }
 
 impl Problem {
-    /// The problem itself, without the hook in which it happened.
+    /// The underlying problem, without the wrappers that say in which hook it happened.
     pub(crate) fn innermost(&self) -> &Self {
         match self {
             Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost(),
@@ -68,7 +68,7 @@ impl Problem {
         }
     }
 
-    /// Whether the test or an init called `peer::skip`.
+    /// Whether the test or an init hook called `peer::skip`.
     pub(crate) fn is_skip(&self) -> bool {
         match self {
             Self::Skipped(_) => true,
@@ -77,7 +77,8 @@ impl Problem {
         }
     }
 
-    /// When it happened: at the panic, or at the `?` that returned the error. If that is unknown, now.
+    /// When the problem happened: the time of the panic, or of the `?` that returned the error. Returns the current
+    /// time if that is unknown.
     pub(crate) fn at(&self) -> Instant {
         let at = match self.innermost() {
             Self::Panicked(panic) => panic.at,
@@ -88,7 +89,7 @@ impl Problem {
         Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
     }
 
-    /// Whether something on a node may have led to it.
+    /// Whether an event on a node may have caused this problem.
     pub(crate) fn may_have_cause(&self) -> bool {
         use Problem::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
         matches!(self.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted)
@@ -108,13 +109,13 @@ impl Problem {
                 error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
             }
             Self::Panicked(_) => says_so(),
-            // Its whole text has the names of the test and its module.
+            // Search only the reason: the full text contains the test and module names, which could mention a timeout.
             Self::Rank(failure) => mentions_timeout(&failure.reason()),
             _ => false,
         }
     }
 
-    /// The error of this crate that it is, if it is one.
+    /// Returns the underlying `peer::Error`, if there is one.
     pub(crate) fn error(&self) -> Option<&Error> {
         match self.innermost() {
             Self::Returned(error) => error.error(),
@@ -123,7 +124,7 @@ impl Problem {
         }
     }
 
-    /// The message, if the body of the test itself panicked, here or in a node.
+    /// The panic message, if the test body itself panicked, either in this process or in a node.
     pub(crate) fn panic_message(&self) -> Option<&str> {
         match self {
             Self::Panicked(panic) => Some(&panic.message),
@@ -161,7 +162,7 @@ impl Problem {
         }
     }
 
-    /// Leaves out the advice to set a longer limit.
+    /// Removes the hint that suggests a longer time limit.
     pub(crate) fn without_timeout_hint(mut self) -> Self {
         if let Self::Returned(BodyError::Error(error) | BodyError::Failed { error: Some(error), .. }) = &mut self {
             *error = error.clone().without_timeout_hint();
@@ -169,7 +170,7 @@ impl Problem {
         self
     }
 
-    /// Marks the problem as one of `hook`, which ran before the test.
+    /// Attributes the problem to `hook`, an init hook that ran before the test.
     pub(crate) fn in_init(self, hook: String) -> Self {
         match self {
             Self::Interrupted | Self::NotRun(_) => self,

@@ -24,26 +24,27 @@ pub(crate) enum RankCause {
     Lost(Error),
 }
 
-/// A rank that did not pass. The first one ends all others.
+/// A rank that did not pass. The first such rank causes all other ranks to be stopped.
 #[derive(Clone, Debug)]
 pub(crate) struct RankFailure {
     pub(crate) rank: usize,
     pub(crate) node: String,
     pub(crate) cause: RankCause,
-    /// The ranks that failed after it, each in one line.
+    /// A one-line description of each rank that failed after this rank.
     pub(crate) then: Vec<String>,
     /// The ranks that were still running.
     pub(crate) running: Vec<usize>,
 }
 
 impl RankFailure {
-    /// The rank and its node.
+    /// Names the rank and its node, for the start of a message.
     pub(crate) fn subject(&self) -> String {
         format!("rank {}, `{}`", self.rank, self.node)
     }
 
-    /// The order in which failures are likely causes. Lost nodes come first, because others fail before the loss is
-    /// noticed. Reported failures follow by time. Skips come last, because a skip must not hide a failure.
+    /// A sort key that puts the most likely cause first. Lost nodes come first, because other ranks fail before the
+    /// loss is noticed. Reported failures follow in order of time. Skips come last, because a skip must not hide a
+    /// failure.
     pub(crate) fn order(&self) -> (bool, Option<SystemTime>, usize) {
         let (is_skip, at) = match &self.cause {
             RankCause::Lost(_) => (false, None),
@@ -53,7 +54,7 @@ impl RankFailure {
         (is_skip, at, self.rank)
     }
 
-    /// Whether the machine caused the failure, not the test: a peer of the rank could not boot.
+    /// Whether the machine caused the failure, not the test: a peer that the rank started could not boot.
     pub(crate) fn is_infrastructure(&self) -> bool {
         matches!(self.cause, RankCause::Reported(RankError::Failed { infrastructure: true, .. }))
     }
@@ -74,14 +75,14 @@ impl RankFailure {
         }
     }
 
-    /// What went wrong, without the place and the backtrace.
+    /// Describes what went wrong, without the source location and the backtrace.
     pub(crate) fn reason(&self) -> String {
         match &self.cause {
             RankCause::Reported(RankError::Panicked { panic, .. }) => format!("panicked: {}", panic.message()),
             RankCause::Reported(RankError::Failed { text, .. }) => format!("failed: {text}"),
             RankCause::Reported(RankError::Skipped { why, .. }) => format!("skipped: {why}"),
             RankCause::Lost(error) => match error.down_reason() {
-                // The report shows its output elsewhere.
+                // Omit the node's output, which the report shows elsewhere.
                 Some(reason) => format!("went down: {reason}"),
                 None => format!("was lost: {error}"),
             },

@@ -12,7 +12,7 @@ use crate::stacks::hang::{Chain, Cycle, End, Party, State, WayOut};
 #[cfg(test)]
 mod tests;
 
-/// A process that ends within this time after a panic has ended because of it.
+/// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.
 const FATAL_WITHIN: Duration = Duration::from_secs(1);
 
 /// How many findings of each class are listed.
@@ -22,7 +22,7 @@ const LISTED: usize = 3;
 #[derive(Debug, Default)]
 pub(super) struct Diagnosis {
     pub(super) cause: Option<FirstCause>,
-    /// What may have nothing to do with the failure.
+    /// Findings that may be unrelated to the failure.
     pub(super) asides: Vec<Counted>,
 }
 
@@ -36,10 +36,12 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
     if proofs.is_empty() && !has_request && evidence.returned.is_none() {
-        // A tool may just have finished its work, so it comes last.
+        // A linked tool that has exited may simply have finished its work, so blame it only if nothing else explains
+        // the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
-    // A request that does not lead to a proof may be a subscription, and one that does says enough.
+    // If a path leads to a proof, show only that path. Other open requests may be subscriptions, which stay open by
+    // design.
     let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
     let mut unrelated = Vec::new();
     if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
@@ -48,7 +50,7 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         unrelated.extend(paths.extract_if(.., |path| matches!(path, Finding::Request(_))));
     }
     let mut proofs = counted(proofs);
-    // What else is wrong after a crash may follow from it.
+    // After a crash, other findings may be its consequences, so only the crash is listed as a proof.
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
     asides.retain(|aside| !has_crash || aside.finding.before().is_some());
@@ -57,7 +59,8 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));
     if has_crash || !symptom.has_waited {
-        // Without a time-out, an open request may be a subscription, and contention is no reason for a wrong result.
+        // Demote these findings to asides. Unless the test timed out, an open request may be a subscription, and
+        // contention does not explain a wrong result.
         let requests = paths.drain(..).filter(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
@@ -75,17 +78,20 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     Diagnosis { cause: (!is_empty).then_some(cause), asides }
 }
 
-/// What is wrong whatever the test saw, in the order of the book.
+/// Returns the findings that are defects regardless of what the test saw, in the order of the table in
+/// `docs/src/causes.md`.
 fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, exits, panics, hang, .. } = evidence;
     let crashes = exits.iter().filter(|exit| exit.relation == Relation::Linked && exit.is_crash);
     let mut all: Vec<_> = crashes.map(|exit| of_exit(evidence, exit)).collect();
-    // A test may stop a node with a signal, to see what the others do.
+    // A stopped node counts only if the test timed out, because a test may stop a node on purpose to see how the others
+    // react.
     all.extend(hang.stopped.iter().filter(|_| symptom.has_waited).cloned().map(Finding::Stopped));
     let mut cycles: Vec<_> = hang.cycles.iter().filter(|cycle| is_deadlock(cycle, symptom.has_waited)).collect();
     cycles.sort_by_key(|cycle| !cycle.holds_up_request);
     all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
-    // One that waits for a deadlock, or for another stall, only follows from that.
+    // A stalled thread or task that waits for a deadlock or for another stall is only a consequence. Drop the former
+    // kind, and sort the latter kind last.
     let is_stall = |party: &Party| matches!(party.state, State::Spins | State::BlocksRuntime);
     let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
     let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
@@ -104,14 +110,16 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     all.extend(survived.cloned().map(Finding::Panic).collect::<Vec<_>>());
     all.extend(other.into_iter().cloned().map(Finding::Chain));
     if let Some(exit) = unlinked_exit(evidence) {
-        // The test may not use that peer, so what is certain on its own nodes comes first.
+        // The test might not be using the unlinked peer, so rank its exit after the definite findings on the test's own
+        // nodes.
         let at = all.iter().position(|it| it.node() == Some(&exit.node) || matches!(it, Finding::Chain(_)));
         all.insert(at.unwrap_or(all.len()), Finding::Exit(exit.clone()));
     }
     all
 }
 
-/// Something that can end the waits of a cycle may be meant to.
+/// Whether a wait cycle counts as a deadlock. If something outside the cycle can end its waits, the cycle may be
+/// intentional.
 fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
     let lasts = match cycle.way_out {
         None => true,
@@ -121,7 +129,7 @@ fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
     cycle.holds_up_request || lasts && cycle.age.is_none()
 }
 
-/// Begins a cycle on the node that the test has asked.
+/// Rotates a cycle so that it starts on the node that the test sent its request to.
 fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
     let request = evidence.hang.requests.iter().find(|request| request.chain.end == End::Cycle);
     let asked = evidence.symptom.nodes.first().or(request.map(|request| &request.node));
@@ -132,7 +140,8 @@ fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
     cycle
 }
 
-/// Whether a request or a call leads to the node of a stall. A blocked runtime does not even begin to handle it.
+/// Whether a request or a call leads to the node on which `stall` occurs. Only nodes are compared, because a blocked
+/// runtime does not even start to handle the request.
 fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
     let Some(Party { node, .. }) = stall.parties.first() else { return false };
     let reaches = |chain: &Chain| {
@@ -143,7 +152,7 @@ fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
         || evidence.calls.iter().any(|call| call.is_awaited && (call.node == *node || reaches(&call.chain)))
 }
 
-/// The first exit of a peer that is not linked, if the failure looks like the loss of a server.
+/// Returns the first exit of an unlinked peer, if the failure looks like the loss of a server.
 fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     let unexpected = evidence.exits.iter().filter(|exit| matches!(exit.relation, Relation::Only | Relation::Unlinked));
     let (exit, symptom) = (unexpected.min_by_key(|exit| !exit.is_crash)?, &evidence.symptom);
@@ -151,7 +160,7 @@ fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     (exit.relation == Relation::Only || is_missed).then_some(exit)
 }
 
-/// An exit, or the first of the panics that led to it.
+/// Returns the finding for an exit: the first of the panics that led to the exit, or else the exit itself.
 fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     let own: Vec<&Panic> =
         evidence.panics.iter().filter(|panic| exit.may_follow_panic && panic.node == exit.node).collect();
@@ -166,20 +175,23 @@ fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     Finding::Panic(Panic { status: Some(exit.status.clone()), ..(*first).clone() })
 }
 
-/// Where the test was waiting: for the call that its failure names, for requests, for other calls, or else by itself.
+/// Returns what the test was waiting for, in this order: the call that its failure message mentions, requests, and
+/// other calls. Without a call, the test's own source location is listed.
 fn paths(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, hang, .. } = evidence;
-    // Nobody waits for a cast, except at a barrier.
+    // Ignore casts, because nobody waits for them, unless the test failed at a barrier.
     let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
     calls.sort_by_key(|call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
-    // The call itself may have travelled on such a connection.
+    // Drop a request without a wait chain if its node runs a call: the request may be the connection that carries the
+    // call.
     let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
     let requests = hang.requests.iter().filter(|it| !it.chain.parties.is_empty() || !is_call(&it.node));
     let mut all: Vec<Finding> = requests.cloned().map(Finding::Request).collect();
     if let Some(call) = calls.first() {
         all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
     }
-    // A request that the servers only suggest says less than the place of the test. Any request may be a subscription.
+    // Rank the test's own location before a request that is only inferred from the server side. List the location in
+    // any case, because any request may be a subscription.
     if calls.is_empty() {
         let is_seen = |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
         let at = usize::from(all.first().is_some_and(is_seen));
@@ -188,11 +200,11 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
     all
 }
 
-/// What looks stuck, and is not among the `shown` findings.
+/// Returns the threads, tasks and calls that look stuck and are not among the `shown` findings.
 fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
     let Evidence { hang, calls, .. } = evidence;
     let mut all: Vec<Finding> = Vec::new();
-    // The longest chains come first, since they show others.
+    // Put the longest chains first, because they may include the shorter chains.
     let mut suspects = hang.suspects.clone();
     suspects.sort_by_key(|chain| Reverse(chain.parties.len()));
     for finding in hang.cycles.iter().cloned().map(Finding::Cycle).chain(suspects.into_iter().map(Finding::Chain)) {
@@ -206,7 +218,8 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
     all
 }
 
-/// The panics and the ends of unlinked peers that are not among the `shown` findings. The newest panic comes first.
+/// Returns the panics, and the exits of unlinked peers, that are not among the `shown` findings. The newest panic comes
+/// first.
 fn events<'a>(evidence: &Evidence, shown: impl Iterator<Item = &'a Counted> + Clone) -> Vec<Finding> {
     let is_shown = |finding: &Finding| shown.clone().any(|it| is_equal(&it.finding, finding));
     let panics = evidence.panics.iter().rev().cloned().map(Finding::Panic).filter(|it| !is_shown(it)).take(LISTED);
@@ -214,7 +227,7 @@ fn events<'a>(evidence: &Evidence, shown: impl Iterator<Item = &'a Counted> + Cl
     panics.chain(unlinked.filter(|exit| !is_shown(exit))).collect()
 }
 
-/// Folds equal findings into the first of them.
+/// Merges equal findings into the first of them, which records the nodes of the others.
 fn counted(findings: Vec<Finding>) -> Vec<Counted> {
     let mut all: Vec<Counted> = Vec::new();
     for finding in findings {
@@ -230,7 +243,7 @@ fn counted(findings: Vec<Finding>) -> Vec<Counted> {
     all
 }
 
-/// Whether two findings say the same, perhaps of different nodes.
+/// Whether two findings describe the same thing, possibly on different nodes.
 fn is_equal(a: &Finding, b: &Finding) -> bool {
     let has_places_of =
         |a: &Finding, b: &Finding| b.parties().iter().all(|b| a.parties().iter().any(|a| a.trace == b.trace));
@@ -251,7 +264,7 @@ fn is_panic(finding: &Finding, panic: &Panic) -> bool {
     matches!(finding, Finding::Panic(it) if (&it.node, &it.location) == (&panic.node, &panic.location))
 }
 
-/// Whether it is the end of a process.
+/// Whether the finding is a process exit, or a panic that terminated its process.
 fn is_end(finding: &Finding) -> bool {
     matches!(finding, Finding::Exit(_) | Finding::Panic(Panic { status: Some(_), .. }))
 }

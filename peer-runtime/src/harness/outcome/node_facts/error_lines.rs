@@ -9,9 +9,9 @@ use crate::diag::node_id::NodeId;
 use crate::scope::Line;
 use crate::util::truncate;
 
-/// How many of the first errors are kept, besides the last one.
+/// How many of the earliest distinct errors are kept. The latest error is kept in addition.
 const FIRST: usize = 2;
-/// The longest message, in bytes.
+/// The maximum length of a message, in bytes.
 const LONGEST: usize = 200;
 
 /// Lines that report the same error, apart from times, ports and ids.
@@ -19,26 +19,26 @@ const LONGEST: usize = 200;
 pub(crate) struct ErrorLine {
     /// The message of the first line.
     pub(crate) text: String,
-    /// In the order of their first lines.
+    /// The nodes that logged the error, in the order in which they first logged it.
     pub(crate) nodes: Vec<NodeId>,
-    /// The lines of all these nodes.
+    /// How many times the error was logged, on all nodes together.
     pub(crate) count: usize,
-    /// Since the attempt began.
+    /// When the error was first logged, measured from the start of the attempt.
     pub(crate) first: Duration,
     pub(crate) last: Duration,
 }
 
-/// The first errors and the last one.
+/// The earliest few distinct errors that the nodes logged, and the latest error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErrorLines {
-    /// In the order of their first lines.
+    /// The errors to show, in the order in which they were first logged.
     pub(crate) kept: Vec<ErrorLine>,
-    /// How many other distinct errors there are.
+    /// How many distinct errors are omitted from `kept`.
     pub(crate) left_out: usize,
 }
 
 impl ErrorLines {
-    /// Finds the errors that `nodes` have printed `until` the failure.
+    /// Finds the errors that `nodes` printed up to `until`, the time of the failure.
     pub(crate) fn of(nodes: &[NodeId], output: &[Line], until: Duration) -> Self {
         let mut all = distinct(nodes, output, until);
         let others = all.split_off(FIRST.min(all.len()));
@@ -50,7 +50,8 @@ impl ErrorLines {
 
 fn distinct(nodes: &[NodeId], output: &[Line], until: Duration) -> Vec<ErrorLine> {
     let nodes: HashMap<&str, &NodeId> = nodes.iter().map(|node| (&*node.name, node)).collect();
-    // A report has the panics elsewhere. Their message is the line after their location.
+    // Skip panic messages, because the report shows panics separately. A panic's message is the line after its
+    // location.
     let mut panicking = HashSet::new();
     let printed = output.iter().filter(|line| line.at <= until && !line.is_note()).filter(|line| {
         let is_message = !panicking.is_empty() && panicking.remove(&line.node);
@@ -60,7 +61,7 @@ fn distinct(nodes: &[NodeId], output: &[Line], until: Duration) -> Vec<ErrorLine
     let mut lines: Vec<(Duration, &NodeId, String)> = printed
         .filter_map(|line| Some((line.at, *nodes.get(&*line.node)?, log_lines::error_message(&line.text)?)))
         .collect();
-    // The lines of a group's nodes follow those of the test's own.
+    // Sort by time, because `output` lists the lines of a group's nodes after the lines of the test's own nodes.
     lines.sort_by_key(|(at, ..)| *at);
     let (mut errors, mut positions) = (Vec::new(), HashMap::new());
     for (at, node, message) in lines {

@@ -1,29 +1,30 @@
-//! The readings of a node that a healthy one would not have.
+//! Resource readings that indicate that a node is unhealthy.
 
 use crate::os::limits::{Limits, MemoryLimit, Usage};
 
-/// From this percentage on, a node is near a limit.
+/// A node is near a limit if it uses at least this percentage of the limit.
 const NEAR: u64 = 90;
-/// From this percentage on, memory is used up. An allocation fails before the last byte is taken.
+/// Memory counts as exhausted at this percentage of the limit, because allocations fail before the last byte is used.
 const FULL: u64 = 99;
 
-/// The limits that a node is near, and the clients that it leaves waiting.
+/// The resource limits that a node is close to, and the number of connections that it has not accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pressure {
     pub(crate) descriptors: Option<Usage>,
-    /// The nearest limit, in MiB.
+    /// The memory limit that the node is closest to, and its usage in MiB.
     pub(crate) memory: Option<(MemoryLimit, Usage)>,
-    /// The connections that wait for `accept`, at all its listeners.
+    /// The number of connections that are waiting for `accept`, summed over all of the node's listeners.
     pub(crate) unaccepted: u64,
     is_at_limit: bool,
 }
 
 impl Pressure {
-    /// `None` if no reading is notable.
+    /// Extracts the notable readings from `limits`. Returns `None` if there are none.
     pub(super) fn of(limits: &Limits) -> Option<Self> {
         let descriptors = limits.descriptors.filter(|usage| usage.percent() >= NEAR);
         let near = limits.memory.iter().filter(|(_, usage)| usage.percent() >= NEAR);
-        // Any other process of a control group may have filled it.
+        // A full control group does not count against this node, because another process in the group may have filled
+        // it.
         let is_full = |(kind, usage): &(_, Usage)| *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL;
         let memory = near.max_by_key(|it| (is_full(it), it.1.percent()));
         let pressure = Self {

@@ -1,4 +1,4 @@
-//! What the nodes used of their limits at a failure.
+//! The resource usage and the limits of the nodes at the time of a failure.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::origin::Snapshot;
 use crate::os;
 use crate::os::limits::Limits;
 
-/// The limits of the nodes that ran on this machine, by their names.
+/// The resource usage and the limits of each node that ran on this machine, keyed by node name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Readings(BTreeMap<String, Limits>);
 

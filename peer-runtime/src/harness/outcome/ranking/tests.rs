@@ -53,7 +53,7 @@ fn long_poll() -> Hang {
     Hang { requests: vec![request("a", chain("a", 70, State::Waits(Some(WaitKind::Message))))], ..Hang::default() }
 }
 
-/// The class of the cause, and the line that it begins with.
+/// Returns the class of the cause, and the source line of its leading finding.
 fn head(evidence: &Evidence) -> Option<(Class, u32)> {
     let cause = rank(evidence).cause?;
     Some((cause.class(), cause.head().and_then(|head| Some(head.sites().first()?.1.line)).unwrap_or(0)))
