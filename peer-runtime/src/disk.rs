@@ -1,4 +1,4 @@
-//! The disk of a peer: it knows what the peer has synced, and can lose the rest.
+//! The simulated disk of a peer. It tracks which data the peer has synced, so that a power loss can discard the rest.
 #![cfg_attr(
     not(all(feature = "faults", linux_backend)),
     allow(unused, unreachable_pub, reason = "no disk exists there")

@@ -1,8 +1,9 @@
-//! One function for each decoder, which takes any bytes. The fuzzers in `fuzz/` and the bounded tests run them.
+//! Fuzz targets: one function per decoder, each accepting arbitrary bytes. The fuzzers in `fuzz/` and the bounded tests
+//! call them.
 //!
-//! Each function checks the invariants of its decoder, and panics if one does not hold. It returns whether the decoder
-//! accepted something, so that the tests notice a stale corpus. The first bytes of an input set limits, and how the
-//! rest is split into reads. Users' builds do not contain this module.
+//! Each function checks the invariants of its decoder, and panics if an invariant is violated. It returns whether the
+//! decoder accepted anything, so that the tests can detect a stale corpus. The first bytes of an input choose the
+//! limits and how the remaining bytes are split into reads. This module is not compiled into users' builds.
 
 mod console;
 #[cfg(feature = "faults")]
@@ -36,15 +37,15 @@ pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
 
-// Not in `TARGETS`: the bounded tests are built without the types that it reads.
+// This target is not in `TARGETS`, because the bounded tests are built without the types that it reads.
 #[cfg(all(fuzzing, stacks))]
 pub use crate::stacks::garbage::tasks;
 
-/// Takes any bytes, and returns whether the decoder accepted something.
+/// A fuzz target. It accepts arbitrary bytes, and returns whether the decoder accepted anything.
 pub type Target = fn(&[u8]) -> bool;
 
-/// Every decoder of bytes from another process, by the name of its fuzz target. A new one needs a line here, a binary
-/// in `fuzz/`, and seeds in `fuzz/seeds.rs`; the tests report what is missing.
+/// The fuzz targets by name, one for each decoder that reads bytes from another process. A new target needs an entry
+/// here, a binary in `fuzz/`, and seeds in `fuzz/seeds.rs`. The tests report any missing part.
 pub const TARGETS: &[(&str, Target)] = &[
     ("console", console),
     ("frames", frames),

@@ -1,4 +1,4 @@
-//! Injects a seeded schedule of faults beside a workload. See [`Nemesis`].
+//! Injects a seeded schedule of faults while a workload runs. See [`Nemesis`].
 
 mod builder;
 mod crashes;

@@ -1,5 +1,5 @@
-//! Test networks. Each peer has namespaces of its own, and a *switch* process forwards, drops and delays their frames.
-//! Without the feature `faults`, there are none.
+//! Test networks. Each peer has its own namespaces, and a *switch* process forwards, drops and delays the frames
+//! between them. Networks require the feature `faults`.
 
 #[cfg(not(feature = "faults"))]
 mod none;

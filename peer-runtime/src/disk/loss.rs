@@ -1,9 +1,10 @@
-//! What a power loss has undone.
+//! The report of the changes that a power loss has undone.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// What [`Peer::power_off`](crate::Peer::power_off) has undone. It displays as the list that a report shows.
+/// The unsynced changes that [`Peer::power_off`](crate::Peer::power_off) has undone. `Display` prints the same list of
+/// files as a test report.
 ///
 /// ```no_run
 /// # async fn example(node: peer::Peer) -> peer::Result {
@@ -14,14 +15,14 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct PowerLoss {
     files: Vec<FileLoss>,
-    /// The files that could lose nothing, since they were written synchronously.
+    /// The files that could not lose data, because they were written synchronously.
     pub(super) exempt: Vec<PathBuf>,
     had_files: bool,
     /// Whether the node has ever synced anything in its directory.
     pub(crate) has_synced: bool,
 }
 
-/// What one file or directory has lost: bytes, a change of its name, or both.
+/// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
 ///
 /// ```no_run
 /// # async fn example(node: peer::Peer) -> peer::Result {
@@ -41,7 +42,7 @@ pub struct FileLoss {
 pub(super) enum NameChange {
     None,
     Removed,
-    /// Back to this path.
+    /// The power loss has undone a rename, so the file is back at this path.
     Renamed(PathBuf),
     Restored,
 }
@@ -52,23 +53,25 @@ impl PowerLoss {
         Self { files, exempt: Vec::new(), had_files, has_synced: false }
     }
 
-    /// Returns the number of bytes that all files have lost.
+    /// Returns the total number of bytes lost in all files.
     pub fn bytes(&self) -> u64 {
         self.files.iter().map(FileLoss::bytes).sum()
     }
 
-    /// Returns what has changed, sorted by path. A path appears twice if one file had replaced another there.
+    /// Returns the files and directories that the power loss has changed, sorted by path. A path appears twice if one
+    /// file had replaced another at that path.
     pub fn files(&self) -> &[FileLoss] {
         &self.files
     }
 
-    /// Returns the files that were not tested: they keep everything, since the node opened them with `O_SYNC` or a
-    /// similar flag. The paths are those of that moment.
+    /// Returns the files that the power loss did not test. They keep all their data, because the node opened them with
+    /// `O_SYNC` or a similar flag. Each path is the one that the file had when it was opened.
     pub fn exempt(&self) -> &[PathBuf] {
         &self.exempt
     }
 
-    /// Returns whether the directory had a regular file. If not, the node may keep its data elsewhere.
+    /// Returns whether the peer's directory contained a regular file. If not, the node may be storing its data
+    /// elsewhere.
     pub fn had_files(&self) -> bool {
         self.had_files
     }

@@ -1,4 +1,5 @@
-//! The peer works in a real directory. Each sync copies a part of it into an *image*, and a power loss restores that.
+//! The simulated disk. The peer works in a real directory. Each sync copies the synced data into an in-memory *image*,
+//! and a power loss restores the directory from that image.
 
 mod content;
 mod controller;

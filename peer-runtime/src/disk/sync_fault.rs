@@ -1,4 +1,4 @@
-//! What a disk can do to a sync.
+//! The faults that a disk can inject into a sync.
 
 use std::time::Duration;
 

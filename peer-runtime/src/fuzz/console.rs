@@ -1,15 +1,15 @@
-//! The path of a node's output to the lines of the console: no line is lost, and memory is bounded.
+//! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use must be bounded.
 
 use super::stream::{Cuts, checked};
 use crate::diag::panic::{Listed, logged, users_location};
 use crate::origin::last_output::Tail;
 use crate::scope::console::Console;
 
-/// The frame limit: as long as a frame that a test would send.
+/// The maximum frame length, chosen to fit the frames that a test would send.
 const LIMIT: usize = 100_000;
 
-/// Checks the console. The input is `cuts`, the longest line, the size of the tail, the number of its lines to show,
-/// and the bytes of standard output.
+/// Fuzzes the console. The input starts with four parameter bytes: the seed for read sizes, the maximum line length,
+/// the tail's size, and the number of tail lines to show. The rest is the node's standard output.
 pub fn console(input: &[u8]) -> bool {
     let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else { return false };
     let (cuts, longest) = (Cuts::new(cuts), 4 + usize::from(longest));
@@ -54,7 +54,7 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     }
 }
 
-/// The tail must be the end of the text, and show the requested number of lines.
+/// Checks that the tail holds the end of the text, and shows no more than the requested number of lines.
 fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
     let (mut tail, mut rest) = (Tail::of(keeps), text);
     while !rest.is_empty() {
@@ -66,7 +66,7 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
     assert!(some.split('\n').count() <= count + 1, "{count} lines were asked for: {some}");
 }
 
-/// What is read of a panic must be a part of the text.
+/// Checks that the panic parsers return only substrings of their input.
 fn check_panics(text: &str) {
     for line in ["", "panicked at ", "panic.file=", "panic.location="].map(|start| start.to_owned() + text) {
         assert!(logged(&line, &[]).is_none_or(|(_, message)| line.contains(message)));

@@ -1,11 +1,11 @@
-//! Saved histories and schedules.
+//! Fuzzes the decoders of saved histories and schedules.
 
 use std::time::Duration;
 
 use crate::history::{Checker, History, KeyValue, Registers, Set, file};
 use crate::nemesis::file::parse;
 
-/// Every history that loads can be checked, and saved again.
+/// Checks that every history that loads can also be verified and saved again.
 pub fn histories(input: &[u8]) -> bool {
     history::<Registers<u64>>(input) | history::<KeyValue>(input) | history::<Set<u64>>(input)
 }
@@ -18,7 +18,7 @@ fn history<C: Checker>(input: &[u8]) -> bool {
     true
 }
 
-/// A schedule is refused with its line, or is the same after it was written again.
+/// Checks that a schedule is either rejected with a line number, or is unchanged by writing and parsing it again.
 pub fn schedules(input: &[u8]) -> bool {
     let read = parse(&String::from_utf8_lossy(input), |_| Ok(()));
     match &read {
@@ -28,7 +28,7 @@ pub fn schedules(input: &[u8]) -> bool {
     read.is_ok()
 }
 
-/// A history of each checker.
+/// Returns one saved history for each checker.
 #[cfg(test)]
 pub(super) fn saved_histories() -> Vec<Vec<u8>> {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/nemesis/pinned");

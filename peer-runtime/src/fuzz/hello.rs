@@ -1,14 +1,15 @@
-//! The hello of a caller: the origin accepts it only with the right token.
+//! Fuzzes the hello message of an incoming connection. The origin must accept it only with the correct token.
 
 use super::stream::Cuts;
 use crate::protocol::link::handshake::{Handshake, Progress, read_hello};
 use crate::protocol::wire::MAGIC;
 use crate::protocol::wire::frame::ROOM;
 
-/// The token; not UTF-8, so that no name can contain it.
+/// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";
 
-/// Checks the handshake. The input is `cuts`, the bit of the token to change, and the bytes that the caller sends.
+/// Fuzzes the handshake. The first input byte seeds the read sizes, the second selects a bit of the token to flip, and
+/// the rest is the data that the connecting side sends.
 pub fn hello(input: &[u8]) -> bool {
     let Some((&[cuts, bit], bytes)) = input.split_first_chunk() else { return false };
     let checked = offered(bytes, &TOKEN, Cuts::new(cuts));
@@ -39,7 +40,7 @@ pub fn hello(input: &[u8]) -> bool {
     true
 }
 
-/// The result for a caller that sends `bytes`.
+/// Returns the result of a handshake in which the connecting side sends `bytes`.
 fn offered(mut bytes: &[u8], token: &[u8; 32], mut cuts: Cuts) -> Progress {
     let mut handshake = Handshake::new();
     loop {

@@ -1,9 +1,10 @@
-//! The response to the request of `Ready::Http`, and its URL.
+//! Fuzzes the response parser and the URL parser of `Ready::Http`.
 
 use crate::api::options::Url;
 use crate::protocol::wire::http::{LIMIT, status};
 
-/// More bytes change neither a status nor a refusal. A URL results in one well-formed request, or is refused.
+/// Checks that further bytes of a response never change an already parsed status or error, and that a URL either is
+/// rejected or yields one well-formed request.
 pub fn http(input: &[u8]) -> bool {
     if let Ok(request) = Url::new(&String::from_utf8_lossy(input)).request {
         let mut headers = [httparse::EMPTY_HEADER; 5];

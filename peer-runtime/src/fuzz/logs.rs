@@ -1,11 +1,12 @@
-//! The readers of foreign text: log lines, the last words of a process, and error values.
+//! Fuzzes the parsers of other programs' output: log lines, the final output of a process, and error values.
 
 use crate::diag::foreign::error_value::ErrorValue;
 use crate::diag::foreign::last_words::{LastWords, is_about_to_abort};
 use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
 use crate::diag::reason::Reason;
 
-/// Only an error line has a message, which is not empty. A number does not change the pattern of a message.
+/// Checks that only error lines yield a message, that the message is never empty, and that appending a number does not
+/// change its pattern.
 pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();

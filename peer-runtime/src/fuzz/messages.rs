@@ -1,5 +1,5 @@
-//! Messages in both directions. Any bytes decode to a message or an error, and a decoded message survives another round
-//! trip.
+//! Fuzzes the messages in both directions. Any input must decode to a message or an error, and a decoded message must
+//! survive a round trip through the encoder.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use crate::api::codec::Encoding;
 use crate::protocol::wire::first_edition;
 use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
 
-/// A macro, because messages borrow from bytes with different lifetimes.
+/// Checks the decoder of one message type. This is a macro because messages borrow from buffers with different
+/// lifetimes.
 macro_rules! check {
     ($message:ty, $bytes:expr) => {{
         let bytes: &[u8] = $bytes;
@@ -46,7 +47,7 @@ pub fn messages(input: &[u8]) -> bool {
     payload.inspect(|payload| check_payload(payload)).is_some()
 }
 
-/// A type like those of users, with many kinds of values.
+/// A payload type that resembles users' types and contains many kinds of values.
 pub(super) type Payload = (String, Vec<u64>, i16, BTreeMap<String, Vec<Option<f64>>>, Result<(bool, u128), char>);
 
 /// A decoded value must survive another round trip, in either encoding. Compares bytes, since NaN does not equal

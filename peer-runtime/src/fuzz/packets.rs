@@ -1,4 +1,4 @@
-//! The frames that nodes send to the switch of a network.
+//! Fuzzes the network switch with the frames that nodes send to it.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,8 @@ use crate::net::switched::subnet::Subnet;
 use crate::net::switched::switch::forwarder::Forwarder;
 use crate::net::switched::switch::frame::Headers;
 
-/// No frame of host 1 crosses the cut to host 3, and host 2 receives frames unchanged.
+/// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host 2 receives it
+/// unchanged.
 pub fn packets(frame: &[u8]) -> bool {
     let mut forwarder = Forwarder::new(Subnet(1), 0);
     forwarder.hosts = [1, 2, 3].into();
@@ -29,7 +30,7 @@ pub fn packets(frame: &[u8]) -> bool {
     true
 }
 
-/// TCP segments to each host, and to all.
+/// Returns TCP segments addressed to host 2, to host 3, and to the broadcast address.
 #[cfg(test)]
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     let at = |host| std::net::SocketAddrV4::new(Subnet(1).ip(host), 80);

@@ -1,4 +1,4 @@
-//! Payloads between equal builds: this crate reads and writes exactly what postcard does.
+//! Fuzzes the payload codec that identical builds use. It must read and write exactly the same bytes as postcard.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::api::codec;
 
-/// Has every kind of value in serde's data model.
+/// A type that covers every kind of value in serde's data model.
 #[derive(Debug, Serialize, Deserialize)]
 enum Value {
     Unit,
@@ -36,7 +36,7 @@ struct Marker;
 #[derive(Debug, Serialize, Deserialize)]
 struct Wrapper(Vec<u8>);
 
-/// A user's own visitor that returns a `Vec<u8>`.
+/// Deserializes a `Vec<u8>` through a custom visitor, as user code might.
 fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     struct Reversed;
     impl<'de> Visitor<'de> for Reversed {
@@ -62,7 +62,7 @@ pub fn payloads(bytes: &[u8]) -> bool {
     let mut rest = bytes;
     let ours = codec::take::<Value>(&mut rest).map(|value| (value, rest));
     let theirs = postcard::take_from_bytes::<Value>(bytes).map_err(|error| error.to_string());
-    // As text, since a NaN does not equal itself.
+    // Compare the debug output, since NaN does not equal itself.
     assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
     let Ok((value, _)) = ours else { return false };
     assert_eq!(Ok(codec::encoded(&value)), postcard::to_stdvec(&value));

@@ -1,4 +1,4 @@
-//! The first inputs: bytes from correct peers and origins, and bytes from other programs.
+//! The seed inputs of the fuzzers: data from well-behaved peers and origins, and data from unrelated programs.
 
 use std::net::SocketAddr;
 
@@ -16,7 +16,7 @@ use crate::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal,
 use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
 use crate::util::timeouts::{BARRIER, UNLIMITED};
 
-/// Inputs for the target of this name.
+/// Returns the seed inputs for the named fuzz target.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
     match target {
         "console" => console(),
@@ -136,7 +136,7 @@ fn frames() -> Vec<Vec<u8>> {
     let all = both().concat();
     vec![
         [&[6, 3], &all[..]].concat(),
-        // Text in place of a frame; a length without bytes; an empty frame; half a frame.
+        // Edge cases: text instead of a frame, a length prefix without its data, an empty frame, and a truncated frame.
         b"\x06\x02Segmentation fault".to_vec(),
         b"\x06\x02\x03\xff\xff\xffabc".to_vec(),
         b"\x07\x02\0\0\0\0\0\0\0\x01x\0\0\0\x09half".to_vec(),
@@ -174,7 +174,7 @@ fn console() -> Vec<Vec<u8>> {
     all
 }
 
-/// Terms as this crate writes them, and in the forms that older releases and `compressed` give them.
+/// Returns Erlang terms as this crate encodes them, and as older OTP releases and the `compressed` option encode them.
 #[cfg(feature = "erlang")]
 fn terms() -> Vec<Vec<u8>> {
     use super::terms::{Any, Kind, Value};

@@ -1,4 +1,5 @@
-//! Streams of frames and text: the receiver finds what was sent, however the bytes are split into reads.
+//! Fuzzes streams of frames and text. The receiver must get exactly the data that was sent, no matter how it is split
+//! into reads.
 
 use crate::protocol::wire::frame::{Item, ROOM, Stream};
 use crate::protocol::wire::message::{self, ToOrigin};
@@ -6,8 +7,8 @@ use crate::protocol::wire::{FRAME_LIMIT, MAGIC};
 
 const LIMITS: [usize; 8] = [0, 1, 100, 1024, 16 << 10, 100_000, FRAME_LIMIT, u32::MAX as usize];
 
-/// Checks a stream that carries frames from its first byte on. The input is `limit`, `cuts`, and the bytes of the
-/// stream.
+/// Fuzzes a stream that carries frames from the start. The first input byte selects the frame limit, the second seeds
+/// the read sizes, and the rest is the stream's data.
 pub fn frames(input: &[u8]) -> bool {
     let Some((&[limit, cuts], bytes)) = input.split_first_chunk() else { return false };
     let limit = LIMITS[usize::from(limit) % LIMITS.len()];
@@ -15,7 +16,7 @@ pub fn frames(input: &[u8]) -> bool {
     found.frames().next().is_some_and(|frame| !frame.is_empty())
 }
 
-/// Reads `bytes` in the pieces of `cuts`, whole, and byte by byte. All results must agree.
+/// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results must agree.
 pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
     let stream = || if framed { Stream::frames(limit) } else { Stream::text(limit) };
     let found = read(stream(), limit, bytes, cuts);
@@ -27,7 +28,7 @@ pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> R
     found
 }
 
-/// Sizes of reads, derived from one byte of an input.
+/// A generator of read sizes, seeded with one byte of the fuzz input.
 #[derive(Clone, Debug)]
 pub(super) struct Cuts {
     state: u32,
@@ -36,7 +37,7 @@ pub(super) struct Cuts {
 
 impl Cuts {
     pub(super) const WHOLE: Self = Self { state: 0, longest: usize::MAX };
-    /// Byte by byte.
+    /// Makes every read one byte long.
     pub(super) const SINGLE: Self = Self { state: 0, longest: 1 };
 
     pub(super) fn new(seed: u8) -> Self {
@@ -53,7 +54,7 @@ impl Cuts {
         1 + (self.state >> 8) as usize % self.longest
     }
 
-    /// Takes the next piece off `bytes`.
+    /// Removes the next piece from the front of `bytes`, and returns it.
     pub(super) fn piece<'a>(&mut self, bytes: &mut &'a [u8]) -> &'a [u8] {
         let (piece, rest) = bytes.split_at(self.next().min(bytes.len()));
         *bytes = rest;
@@ -64,9 +65,9 @@ impl Cuts {
 /// The content of a stream.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Read {
-    /// Frames, and the texts between them; true for a frame.
+    /// The frames and the text between them, in order. The flag is true for a frame.
     parts: Vec<(bool, Vec<u8>)>,
-    /// The length of a frame beyond the limit.
+    /// The length of the frame that exceeded the limit, if any.
     too_long: Option<usize>,
 }
 
@@ -88,7 +89,8 @@ impl Read {
     }
 }
 
-/// Reads `bytes` as the origin's end of a connection does, from a stream with this limit.
+/// Feeds `bytes` through `stream` in the same way as the origin reads a connection. `limit` is the stream's frame
+/// limit.
 fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> Read {
     let (mut found, mut arrived) = (Read::default(), 0);
     while !bytes.is_empty() {

@@ -1,4 +1,5 @@
-//! Terms of Erlang, as trees and as values. What was read survives another round trip.
+//! Fuzzes the decoding of Erlang terms, both into trees and into Rust values. Anything decoded must survive a round
+//! trip.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large}
 use crate::protocol::wire::dialect::Decode;
 use crate::term::{self, Atom, Charlist, Term};
 
-/// A type like those of users, with what the payload of messages does not have.
+/// A type that resembles users' types, and covers the kinds of values that `Payload` lacks.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Value {
@@ -39,7 +40,7 @@ pub(super) enum Any {
     List(Vec<f64>),
 }
 
-/// Checks the reader of terms. The input is what `term_to_binary` returns.
+/// Fuzzes the term decoder. The input is in the format that `term_to_binary` returns.
 pub fn terms(input: &[u8]) -> bool {
     check_stream(input);
     check_flags(input);
@@ -63,7 +64,7 @@ pub fn terms(input: &[u8]) -> bool {
     true
 }
 
-/// The input as the control connection of an Erlang node: the decoder comes to an end.
+/// Decodes the input as the control connection of an Erlang node, and checks that decoding terminates.
 fn check_stream(input: &[u8]) {
     for framing in [Framing::Length, Framing::Characters] {
         let mut decoder = Decoder::new(framing, read_to_origin).substituting(too_large);
@@ -75,13 +76,14 @@ fn check_stream(input: &[u8]) {
     }
 }
 
-/// The input as `vm.args`.
+/// Parses the input as a `vm.args` file, and checks that the flags survive a round trip.
 fn check_flags(input: &[u8]) {
     let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else { return };
     assert_eq!(flags::parse(&flags::write(&read), "its copy"), Ok(read));
 }
 
-/// Compares bytes, since NaN does not equal itself.
+/// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since NaN does not equal
+/// itself.
 fn check<T: Serialize + DeserializeOwned + std::fmt::Debug>(term: &Term) {
     let Ok(value) = term.get::<T>() else { return };
     let once = Term::new(&value).expect("what was read can be written");

@@ -1,4 +1,4 @@
-//! The fuzz targets with a bounded number of inputs: the corpus, and inputs made from it.
+//! Runs the fuzz targets on a bounded number of inputs: the corpus, and mutations of it.
 
 use std::cell::Cell;
 use std::fs;
@@ -11,10 +11,10 @@ use proptest::test_runner::{Config, TestRunner};
 
 use super::{TARGETS, seeds};
 
-/// Inputs for each target. All targets together take a few seconds in an unoptimised build.
+/// The number of generated inputs per target. All targets together take a few seconds in an unoptimised build.
 const CASES: u32 = 1500;
 
-/// The seeds and the kept inputs of a target, each with a name.
+/// Returns the seeds and the saved corpus of a target. Each input has a name for error messages.
 fn kept(target: &str) -> Vec<(String, Vec<u8>)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(target);
     let mut inputs = Vec::new();
@@ -47,7 +47,7 @@ fn wire_never_panics() {
     for (name, target) in TARGETS {
         let kept = kept(name).into_iter().map(|(_, input)| input).collect();
         let good = Cell::new(0);
-        // Proptest shrinks and prints an input that fails: add it to the corpus.
+        // Proptest shrinks and prints any failing input. Add that input to the corpus.
         let mut runner = TestRunner::new(Config { cases: CASES, failure_persistence: None, ..Config::default() });
         let run = runner.run(&inputs(kept), |input| {
             good.set(good.get() + u32::from(target(&input)));
@@ -58,7 +58,7 @@ fn wire_never_panics() {
     }
 }
 
-/// Random bytes, and parts of two kept inputs, joined and changed in a few places.
+/// Generates either random bytes, or a splice of two corpus inputs with a few bytes changed.
 fn inputs(kept: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     let joined =
         (select(kept.clone()), any::<Index>(), select(kept), any::<Index>()).prop_map(|(one, to, other, from)| {

@@ -29,7 +29,8 @@ const LASTING: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
 const GAPS: Range<Duration> = Duration::from_millis(500)..Duration::from_millis(1500);
 const RECOVERY: Duration = Duration::from_secs(30);
 
-/// Injects one fault after another beside a workload, and heals each before the next. A test runs one nemesis.
+/// Injects faults one at a time while a workload runs, and heals each fault before the next begins. A test can run only
+/// one nemesis.
 ///
 /// | variable | effect |
 /// |---|---|
@@ -67,7 +68,7 @@ pub struct Nemesis<'a> {
 }
 
 impl<'a> Nemesis<'a> {
-    /// Creates a nemesis for these nodes. A schedule names a node by its rank, which is its index here.
+    /// Creates a nemesis for these nodes. A schedule refers to a node by its rank, which is its index in `nodes`.
     pub fn new(nodes: &[Peer]) -> Self {
         let (nodes, roles) = (nodes.to_vec(), Vec::new());
         Self {
@@ -82,7 +83,8 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    /// Defines a role for [`Fault::of`]. Before such a fault, `find` is repeated until it returns a node in `Some` or `Ok`.
+    /// Defines a role, such as "leader", that [`Fault::of`] can target. Before each fault on that role, the nemesis
+    /// calls `find` repeatedly until it returns a node in `Some` or `Ok`.
     pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
@@ -95,29 +97,32 @@ impl<'a> Nemesis<'a> {
         self
     }
 
-    /// Adds faults. They take turns in a random order, so list a fault twice to get it twice as often.
+    /// Adds faults to inject. Each round runs every listed fault once, in random order, so list a fault twice to get it
+    /// twice as often.
     ///
-    /// Without this call they are a kill and a pause; with `network` also a partition, and with `disks` also a power
-    /// loss of all nodes.
+    /// If this method is never called, the faults are a kill and a pause. A test with `network` also gets a partition,
+    /// and a test with `disks` also gets a power loss on all nodes.
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults.get_or_insert_default().extend(faults);
         self
     }
 
-    /// Sets how long a fault lasts. The default is 1 s to 3 s. To depose a leader, it must exceed the election time-out.
+    /// Sets how long each fault lasts. The default is 1 s to 3 s. To depose a leader, a fault must last longer than the
+    /// election time-out.
     pub fn lasting(self, lasting: Range<Duration>) -> Self {
         Self { lasting, ..self }
     }
 
     /// Sets the time between two faults. The default is 0.5 s to 1.5 s.
     ///
-    /// While [`History::clients`](crate::history::History::clients) runs, a gap also lasts until 20 operations have
+    /// While [`History::clients`](crate::history::History::clients) runs, each gap is extended until 20 operations have
     /// succeeded.
     pub fn gaps(self, gaps: Range<Duration>) -> Self {
         Self { gaps, ..self }
     }
 
-    /// Sets how long the nemesis waits for those operations, and for a role. The default is 30 s.
+    /// Sets how long the nemesis waits for the cluster to recover between faults: for client operations to succeed, and
+    /// for a node to take a targeted role. The default is 30 s.
     pub fn recovery(self, recovery: Duration) -> Self {
         Self { recovery, ..self }
     }
@@ -127,28 +132,30 @@ impl<'a> Nemesis<'a> {
         Self { seed: Some(seed), ..self }
     }
 
-    /// Plays this text of a schedule file, such as `include_str!("shrunk.txt")`. `PEER_NEMESIS` overrides it.
+    /// Plays a fixed schedule, given as the text of a schedule file, such as `include_str!("shrunk.txt")`.
+    /// `PEER_NEMESIS` overrides it.
     ///
-    /// The schedule replaces the faults, their times, the seed and the duration of the run.
+    /// The schedule replaces the configured faults, their timing, the seed, and the duration of the run.
     pub fn schedule(self, text: impl Into<String>) -> Self {
         Self { schedule: Some(text.into()), ..self }
     }
 
-    /// Runs `workload` beside the faults, and drops it after the last gap. Then all faults are healed.
+    /// Runs `workload` while injecting the faults, and drops it after the final gap. All faults are healed by then.
     ///
-    /// The faults and gaps add up to `duration`, or to more if each fault needs that to run once. Restarts and recovery
-    /// come on top, so leave room in the `timetrap`. If the workload ends first, the nemesis heals its fault and returns;
-    /// a test that then passes prints a line for each fault that never ran.
+    /// The faults and gaps add up to `duration`, or to more if that is needed to run each fault once. Restarts and
+    /// recovery take additional time, so leave room in the `timetrap`. If the workload ends first, the nemesis heals
+    /// the current fault and returns. If the test then passes, it prints a line for each fault that never ran.
     ///
-    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. Such a node takes no fault
-    /// until the workload restarts it.
+    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. The nemesis injects no
+    /// fault into such a node until the workload restarts it.
     ///
     /// # Errors
-    /// - the error of the workload, or the workload ended before the first fault
-    /// - one of its nodes crashed, even if the test observed that, or did not restart
-    /// - no operation succeeded, or no node had a role, during the time for [`recovery`](Self::recovery)
-    /// - no power loss found a file in the directory of its node
-    /// - a fault that this test cannot inject, a damaged schedule, or an invalid variable; then nothing runs
+    /// - The workload failed, or it ended before the first fault.
+    /// - A node of the nemesis crashed (even if the test observed the crash), or failed to restart.
+    /// - No operation succeeded, or no node had the targeted role, within the [`recovery`](Self::recovery) time.
+    /// - Power losses were injected, but none of them found a file in a node's directory.
+    /// - This test cannot inject one of the faults, the schedule is malformed, or an environment variable is invalid.
+    ///   In these cases nothing runs.
     #[track_caller]
     pub fn run(self, duration: Duration, workload: impl Future<Output = Result>) -> impl Future<Output = Result> {
         let caller = Location::caller();
@@ -157,7 +164,7 @@ impl<'a> Nemesis<'a> {
             let (player, played) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
             let mut playing = pin!(Poller::Library.runs(player.play(player.trial.played.get_or_init(|| played))));
             tokio::select! {
-                // The clients start before the player asks for their progress.
+                // Poll the workload first, so that its clients start before the player checks their progress.
                 biased;
                 worked = workload => {
                     player.stop.send_replace(true);
@@ -194,7 +201,8 @@ impl<'a> Nemesis<'a> {
         } else if let Some(text) = &self.schedule {
             file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
         } else {
-            // Unless the test has chosen a seed, one `PEER_SEED` repeats the schedule and the network's losses.
+            // Default to the network's seed, so that a single `PEER_SEED` reproduces both the schedule and the packet
+            // losses.
             let seed = settings::seed()?.or(self.seed).or_else(|| player.cluster.net.as_ref().map(Net::seed));
             let seed = seed.unwrap_or_else(|| UnwrapErr(SysRng).next_u32().into());
             let faults = self.faults.unwrap_or_else(|| default_faults(&player.cluster));

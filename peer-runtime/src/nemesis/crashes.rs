@@ -54,7 +54,7 @@ async fn crash_of(
         node.current().life.finish_crash().await;
     });
     loop {
-        // A broadcast loses exits only if the node is restarted many times between two polls.
+        // The broadcast channel drops exits only if the node restarts many times between two polls.
         let exit = tokio::select! {
             exit = exits.recv() => match exit {
                 Err(RecvError::Lagged(_)) => continue,

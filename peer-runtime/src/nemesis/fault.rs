@@ -1,4 +1,4 @@
-//! The kinds of faults that a test asks for, and the schedule that a seed makes of them.
+//! The kinds of faults that a test can request, and the generation of a schedule from them and a seed.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -8,12 +8,13 @@ use rand::{Rng, SeedableRng};
 
 use super::schedule::{Action, LONGEST, Schedule, Step, Target};
 
-/// The most faults in a schedule.
+/// The maximum number of faults in a schedule.
 const MOST: usize = 100_000;
 
 /// A kind of fault for a [`Nemesis`](super::Nemesis). By default it hits one random node.
 ///
-/// Network faults need a test with `network`. They act between nodes: the test still reaches every node.
+/// Network faults require a test with `network`. They affect only traffic between nodes, so the test can still reach
+/// every node.
 ///
 /// ```no_run
 /// # use peer::{nemesis::Fault, prelude::*};
@@ -58,12 +59,12 @@ impl Fault {
         Self::new(Action::PowerOff)
     }
 
-    /// Makes each sync of the nodes take this much longer. Needs `disks`.
+    /// Delays each disk sync on the target nodes by `delay`. Requires a test with `disks`.
     pub fn delay_syncs(delay: Duration) -> Self {
         Self::new(Action::DelaySyncs(delay))
     }
 
-    /// Cuts the nodes off from all other nodes. They still reach each other.
+    /// Cuts the target nodes off from all other nodes. The target nodes can still reach each other.
     pub fn isolate() -> Self {
         Self::new(Action::Isolate)
     }
@@ -73,7 +74,7 @@ impl Fault {
         Self { aim: Aim::Half, ..Self::new(Action::Partition) }
     }
 
-    /// Drops what the nodes send to the other nodes, but not what they receive.
+    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive packets.
     pub fn mute() -> Self {
         Self::new(Action::Mute)
     }
@@ -83,33 +84,33 @@ impl Fault {
         Self::new(Action::Delay(delay))
     }
 
-    /// Drops this share of the packets from and to the nodes, from 0 to 1.
+    /// Drops a fraction of the packets from and to the target nodes. `share` is between 0 and 1.
     pub fn loss(share: f64) -> Self {
         Self::new(Action::Loss(share))
     }
 
-    /// Aims at the node that has this [`role`](super::Nemesis::role) when the fault begins.
+    /// Targets the node that has this [`role`](super::Nemesis::role) when the fault begins.
     pub fn of(self, role: &str) -> Self {
         Self { aim: Aim::Fixed(Target::Role(role.to_owned())), ..self }
     }
 
-    /// Aims at this many random nodes.
+    /// Targets `count` randomly chosen nodes.
     pub fn of_any(self, count: usize) -> Self {
         Self { aim: Aim::Any(count), ..self }
     }
 
-    /// Aims at all nodes at once.
+    /// Targets all nodes at once.
     pub fn of_all(self) -> Self {
         Self { aim: Aim::Fixed(Target::All), ..self }
     }
 
-    /// Gives this fault its own range of durations, in place of [that of the nemesis](super::Nemesis::lasting).
+    /// Sets how long this fault lasts, overriding [the nemesis's setting](super::Nemesis::lasting).
     pub fn lasting(self, range: Range<Duration>) -> Self {
         Self { lasting: Some(range), ..self }
     }
 }
 
-/// What a schedule is drawn from.
+/// The faults and time ranges from which a random schedule is generated.
 #[derive(Debug)]
 pub(super) struct Menu {
     pub(super) faults: Vec<Fault>,
@@ -119,8 +120,8 @@ pub(super) struct Menu {
 }
 
 impl Menu {
-    /// Draws rounds in which each fault occurs once, until the next fault does not fit into `duration`. The first round
-    /// is always complete.
+    /// Generates a schedule in rounds, each of which contains every fault once. Stops when the next fault does not fit
+    /// into `duration`, but always completes the first round.
     pub(super) fn draw(
         &self,
         seed: u64,
@@ -131,7 +132,8 @@ impl Menu {
             return Err("a run takes at most 7 days".to_owned());
         }
         let mut dice = Dice(Xoshiro256PlusPlus::seed_from_u64(seed));
-        // A mistake is refused with every seed, also one that would not reach it.
+        // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
+        // omit it.
         for fault in &self.faults {
             let checked = self.step(fault, &mut dice).and_then(|step| check(&step));
             checked.map_err(|why| format!("the fault `{}`: {why}", fault.action))?;
@@ -143,7 +145,7 @@ impl Menu {
             }
             let step = self.step(dice.take(&mut round), &mut dice)?;
             let rest = schedule.rest.checked_sub(step.wait + step.lasting).filter(|rest| *rest >= self.gaps.start);
-            // A test must not pass without one of its faults.
+            // Always complete the first round, so that a test cannot pass without running each of its faults.
             if rest.is_none() && schedule.steps.len() >= self.faults.len() {
                 break;
             }
@@ -167,7 +169,8 @@ impl Menu {
     }
 }
 
-/// Uses only the raw numbers of the generator: rand may change its ranges and shuffles in a release.
+/// The source of random choices. It uses only the generator's raw output, because a new release of `rand` may change
+/// how ranges and shuffles are computed.
 struct Dice(Xoshiro256PlusPlus);
 
 impl Dice {
@@ -204,7 +207,8 @@ mod tests {
         menu.draw(seed, Duration::from_secs(seconds), |_| Ok(())).unwrap()
     }
 
-    /// Users keep seeds. Do not adapt this schedule to a change.
+    /// Users save seeds to reproduce failures. If this test fails, fix the code instead of updating the expected
+    /// schedule.
     #[test]
     fn a_seed_gives_the_same_schedule_in_every_release() {
         let pinned = "peer schedule 1\n\

@@ -1,14 +1,15 @@
-//! Reads a schedule that a report wrote, or a person edited.
+//! Parses a schedule file, which a test report wrote or a user edited.
 
 use std::time::Duration;
 
 use super::schedule::{Action, LONGEST, MAGIC, Schedule, Step, Target, VERSION, is_role};
 use crate::util::truncate;
 
-/// How many bytes of a line an error repeats.
+/// The maximum number of bytes of a line that an error message quotes.
 const QUOTED: usize = 80;
 
-/// `check` says why a test cannot run a step. An error begins with the number of its line.
+/// Parses a schedule. `check` returns an error for a step that the test cannot run. Every error message begins with a
+/// line number.
 pub(crate) fn parse(text: &str, check: impl Fn(&Step) -> Result<(), String>) -> Result<Schedule, String> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let lines = text.split(['\n', '\r']).map(|line| line.split('#').next().unwrap_or_default().trim());
@@ -76,7 +77,7 @@ fn step(words: &[&str], wait: Duration) -> Result<Step, String> {
     Ok(Step { wait, action, target: target(rest)?, lasting: time(&words[end + 1..].join(" "))? })
 }
 
-/// Takes a time from the start of `words`. It may have several parts, and a space before each unit.
+/// Consumes a duration from the start of `words`. The duration may have several parts, and a space before each unit.
 fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
     let is_part = |part: &[&str]| {
         let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
@@ -92,14 +93,14 @@ fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
     time(&text.join(" "))
 }
 
-/// Takes a share from the start of `words`. It may have a space before `%`.
+/// Consumes a fraction or a percentage from the start of `words`. A space before `%` is allowed.
 fn take_share(words: &mut &[&str]) -> Result<f64, String> {
     let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
     *words = rest;
     share(&text.concat())
 }
 
-/// The error for `text`, which breaks a rule.
+/// Builds the error message for a `text` that violates `rule`.
 fn broken(rule: &str, text: &str) -> String {
     if text.is_empty() {
         format!("{rule}; it is missing")
@@ -130,7 +131,7 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 fn duration(text: &str) -> Option<Duration> {
-    // The micro sign, and the Greek letter.
+    // Accept both the micro sign and the Greek letter mu.
     humantime::parse_duration(&text.replace(['\u{b5}', '\u{3bc}'], "u")).ok()
 }
 
@@ -144,7 +145,7 @@ fn share(text: &str) -> Result<f64, String> {
     share.ok_or_else(|| broken("a share is between 0 and 1, such as `0.1` or `10%`", text))
 }
 
-/// Every kind of line of version 1. Later releases must read it.
+/// A schedule with every kind of line in format version 1. Later releases must still be able to parse it.
 #[cfg(test)]
 pub(crate) const PINNED: &str = "peer schedule 1\nwait 1.5s\nkill 0,2 for 2s\nwait 0ns\npause leader for 250ms\n\
     wait 1s\npower_off all for 1s\nwait 1s\ndelay_syncs 500µs 1 for 1s\nwait 1s\nisolate 1 for 1s\nwait 1s\n\

@@ -1,4 +1,4 @@
-//! Begins and ends one fault.
+//! Injects and heals a single fault.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::scope::network::{Net, NetFault};
 use crate::util::io_thread::{self, Pending};
 use crate::util::mutex::Mutex;
 
-/// What the faults act on.
+/// The nodes and the network that the faults act on.
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Peer>,
     pub(super) scope: Scope,
@@ -21,7 +21,7 @@ pub(super) struct Cluster {
     pub(super) losses: Arc<Mutex<Option<Losses>>>,
 }
 
-/// What any power loss so far has met.
+/// Whether any power loss so far hit a node that had files, or a node that had synced.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Losses {
     pub(super) had_files: bool,
@@ -29,7 +29,7 @@ pub(super) struct Losses {
 }
 
 impl Cluster {
-    /// Says why a step cannot run here.
+    /// Returns an error with the reason if the step cannot run on this cluster.
     pub(super) fn check(&self, Step { action, target, .. }: &Step) -> Result<(), String> {
         let size = self.nodes.len();
         let hit = match target {
@@ -56,7 +56,8 @@ impl Cluster {
         self.nodes.iter().all(Peer::has_disk)
     }
 
-    /// Injects the fault into `hit`, waits for `lasting`, and heals it. Returns false if all these nodes were down.
+    /// Injects the fault into the nodes in `hit`, waits for `lasting`, and heals the fault. Returns false if all those
+    /// nodes were down.
     pub(super) async fn inject(&self, step: &Step, hit: &[Peer], lasting: impl Future) -> Result<bool, Error> {
         let Some(fault) = self.of_network(step.action, hit).await? else {
             return self.of_nodes(step, hit, lasting).await;
@@ -65,7 +66,8 @@ impl Cluster {
         fault.heal().await.map(|()| true)
     }
 
-    /// Begins a network fault, which has its own band. Returns nothing for other faults.
+    /// Injects a network fault, which adds its own band to the timeline. Returns `None` if `action` is not a network
+    /// fault.
     async fn of_network(&self, action: Action, hit: &[Peer]) -> Result<Option<NetFault>, Error> {
         let Some(net) = &self.net else { return Ok(None) };
         let others: Vec<Peer> = self.nodes.iter().filter(|node| !hit.iter().any(|it| it.is(node))).cloned().collect();
@@ -85,7 +87,7 @@ impl Cluster {
         hit: &[Peer],
         lasting: impl Future,
     ) -> Result<bool, Error> {
-        // A node that has left, or that the workload has ended, stays down.
+        // Skip the nodes that have exited or that the workload has stopped, so that they stay down.
         let hit: &Vec<_> = &hit.iter().filter(|node| !node.current().life.is_down()).cloned().collect();
         if hit.is_empty() {
             return Ok(false);
@@ -98,7 +100,7 @@ impl Cluster {
             Target::Role(role) => format!("{shown}: {action} {role}"),
         };
         let band = FaultBand::begin(text, names);
-        // The faults of a disk have their own bands.
+        // Disk faults add their own bands to the timeline.
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);
         }
@@ -131,14 +133,14 @@ async fn end(action: Action, node: Peer) -> Result<(), Error> {
     match action {
         Action::Pause => node.resume().await,
         Action::DelaySyncs(_) => node.disk().heal().await,
-        // The workload may have restarted it.
+        // The workload may already have restarted the node.
         _ if !node.current().life.is_down() => Ok(()),
         _ => node.restart().await,
     }
 }
 
-/// Acts on all nodes concurrently: a node may not become ready without the others. Returns the nodes on which that
-/// succeeded, and the first error.
+/// Runs `act` on all nodes concurrently, because a node may not become ready without the others. Returns the nodes on
+/// which `act` succeeded, and the first error.
 async fn at_once<F>(nodes: &[Peer], act: impl Fn(Peer) -> F) -> (Vec<Peer>, Result<(), Error>)
 where
     F: Future<Output = Result<(), Error>> + Send + 'static,
@@ -152,7 +154,8 @@ where
     while let Some(next) = io_thread::next(&mut pending).await {
         match next {
             Ok(node) => done.push(node),
-            // The workload is ending or restarting the node, or it has crashed, which `first_crash` reports.
+            // Ignore a node that is down. Either the workload is stopping or restarting it, or it has crashed and
+            // `first_crash` reports the crash.
             Err(error) if error.is_noproc() => {}
             Err(error) => result = result.and(Err(error)),
         }

@@ -1,4 +1,5 @@
-//! Plays a schedule: waits until the cluster works, aims the next fault, and injects it.
+//! Plays a schedule. For each fault, it waits until the cluster makes progress, selects the target nodes, and injects
+//! the fault.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -37,7 +38,7 @@ pub(super) fn error(kind: ErrorKind, what: impl Into<String>) -> Error {
 }
 
 impl<'a> Player<'a> {
-    /// Says why a step cannot run in this test.
+    /// Returns an error with the reason if the step cannot run in this test.
     pub(super) fn check(&self, step: &Step) -> Result<(), String> {
         if let Target::Role(name) = &step.target {
             self.finder(name).map(drop)?;
@@ -67,7 +68,7 @@ impl<'a> Player<'a> {
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(played).await, has_played.send_replace(true)).0
             },);
-        // The error of a failed restart says more about that crash.
+        // If the crash made a restart fail, prefer the restart error, which has more detail.
         if let Some((name, reason)) = crash.filter(|_| !result.as_ref().is_err_and(Error::is_boot_failed)) {
             return Err(error(ErrorKind::Returned, format!("`{name}` went down by itself: {reason}")));
         }
@@ -88,7 +89,8 @@ impl<'a> Player<'a> {
     }
 
     async fn play_steps(&self, Played { schedule, seed }: &Played) -> Result<(), Error> {
-        // A drawn schedule repeats each listed fault with other nodes and times. In a written one, each line is listed.
+        // Raise a "fault never ran" caveat for each fault. A generated schedule repeats each configured fault with
+        // different nodes and times, so those steps share one caveat. In a schedule file, each line gets its own.
         let raise = |fault| self.cluster.scope.caveats().raise(Doubt::FaultNotRun(fault));
         let mut listed = HashMap::new();
         let caveat_of = |step: &Step| match seed {
@@ -124,14 +126,15 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Waits for `time`, and until clients make progress. So every fault hits a working cluster, also on a slow machine.
+    /// Waits for `time`, and then until the clients have made progress. This ensures that every fault hits a working
+    /// cluster, even on a slow machine.
     async fn wait(&self, time: Duration, last: Option<&Step>) -> Result<(), Error> {
         let histories = self.trial.histories.lock().clone();
         let before: Vec<_> = histories.iter().filter_map(|history| Some((history, history.progress()?))).collect();
         io_thread::sleep(time).await;
         for (history, before) in before {
             let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
-            // A workload may also be slow by design.
+            // After the time limit, a single successful operation is enough, because a workload may be slow by design.
             if eventually(self.recovery, async || has_gained(PROGRESS)).await.is_err() && !has_gained(1) {
                 return Err(self.not_recovered("no operation succeeded", last, history.last_error()));
             }

@@ -3,22 +3,22 @@
 use std::fmt;
 use std::time::Duration;
 
-/// The first line of a file, before the version.
+/// The start of the first line of a schedule file. The format version follows it.
 pub(super) const MAGIC: &str = "peer schedule";
 pub(super) const VERSION: &str = "1";
-/// The longest time in a schedule.
+/// The maximum value of any duration in a schedule.
 pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Schedule {
     pub(crate) steps: Vec<Step>,
-    /// The time without faults at the end.
+    /// The fault-free time after the last step.
     pub(crate) rest: Duration,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Step {
-    /// The time without faults before this one.
+    /// The fault-free time before this step's fault begins.
     pub(super) wait: Duration,
     pub(super) action: Action,
     pub(super) target: Target,
@@ -41,13 +41,13 @@ pub(super) enum Action {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Target {
     All,
-    /// Ascending.
+    /// The ranks of the target nodes, in ascending order.
     Ranks(Vec<usize>),
     Role(String),
 }
 
 impl Step {
-    /// The listed fault from which this step was drawn.
+    /// Describes the configured fault from which this step was generated, without its concrete ranks and timing.
     pub(super) fn fault(&self) -> String {
         match &self.target {
             Target::Ranks(ranks) if ranks.len() == 1 => self.action.to_string(),
@@ -57,7 +57,7 @@ impl Step {
     }
 }
 
-/// Whether a file can name this role.
+/// Whether `name` is a valid role name in a schedule file.
 pub(super) fn is_role(name: &str) -> bool {
     name.starts_with(char::is_alphabetic)
         && name.chars().all(|letter| letter.is_alphanumeric() || "-_".contains(letter))

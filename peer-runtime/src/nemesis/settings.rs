@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use crate::util::setting;
 
-/// The name of the schedule in a bundle.
+/// The file name of the schedule in a bundle.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";
 const FILE_BYTES: u64 = 16 << 20;
-/// The time for shrinking if `PEER_SHRINK` is only switched on.
+/// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.
 const SHRINK: Duration = Duration::from_secs(10 * 60);
 
 pub(super) fn seed() -> Result<Option<u64>, String> {
     setting::variable("PEER_SEED", |text| setting::number(text, 0..=u64::MAX))
 }
 
-/// How long a failed schedule may be shrunk.
+/// Returns the time limit for shrinking a failing schedule, or `None` if shrinking is off.
 pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
     let parse = |text: &str| match setting::switch(text) {
         Ok(is_on) => Ok(is_on.then_some(SHRINK)),
@@ -29,7 +29,8 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
     let Some(typed) = setting::text("PEER_NEMESIS") else { return Ok(None) };
-    // Cargo runs a test in the directory of its package. `PWD` is where the user typed the path.
+    // Try the path relative to `PWD` first, which is where the user typed it. Cargo runs a test in its package
+    // directory instead.
     let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
     let mut path = of_shell.filter(|path| path.exists()).unwrap_or_else(|| typed.into());
     if path.is_dir() {

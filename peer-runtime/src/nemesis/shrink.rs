@@ -1,4 +1,5 @@
-//! Searches for fewer faults that still fail a test. A schedule does not repeat a run, so each candidate runs repeatedly.
+//! Searches for a shorter schedule that still fails a test. Runs are not deterministic, so each candidate schedule is
+//! tried several times.
 
 use std::time::Duration;
 
@@ -7,24 +8,26 @@ use crate::util::timeouts::Deadline;
 
 /// A candidate is dropped after this many runs without the failure.
 const TRIES: usize = 3;
-/// How often the result runs, to show how reliably it fails.
+/// How many times the shrunk schedule is run to measure how reliably it fails.
 const MEASUREMENTS: usize = 10;
 
-/// Runs the test again.
+/// A test that can be run again with another schedule.
 pub(crate) trait Subject {
-    /// Whether it fails as before with this schedule. `None` ends the search. `label` says what the run is for.
+    /// Runs the test with `schedule`, and returns whether it fails in the same way as before. Returning `None` ends the
+    /// search. `label` describes the purpose of the run.
     fn fails(&mut self, schedule: &Schedule, label: &str) -> Option<bool>;
 }
 
 pub(crate) struct Shrunk {
     pub(crate) schedule: Schedule,
-    /// Whether the search had the time to try all candidates.
+    /// Whether the search tried all candidates before its time ran out.
     pub(crate) is_complete: bool,
     pub(crate) failed: usize,
     pub(crate) runs: usize,
 }
 
-/// Only the first `suspects` faults began before the failure. No run starts after `limit`.
+/// Shrinks a failing schedule. `suspects` is the number of faults that began before the failure. No new run starts once
+/// `limit` has elapsed.
 pub(crate) fn shrink(schedule: &Schedule, suspects: usize, limit: Duration, subject: &mut dyn Subject) -> Shrunk {
     let end = Deadline::after(limit);
     let mut search =
@@ -51,12 +54,12 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn run(&mut self, suspects: &[Step]) -> Option<()> {
-        // No fault at all, then the last 1, 2, 4 … before the failure.
+        // First try no faults at all, then only the last 1, 2, 4, … faults before the failure.
         let mut count = 0;
         while !self.adopts(suspects[suspects.len().saturating_sub(count)..].to_vec())? && count < suspects.len() {
             count = (count * 2).max(1);
         }
-        // Without halves, quarters … and single faults.
+        // Then try removing each half of the faults, each quarter, and so on down to single faults.
         let mut size = self.best.steps.len();
         while size > 1 {
             size = size.div_ceil(2);
@@ -72,14 +75,15 @@ impl Search<'_> {
         Some(())
     }
 
-    /// Makes these faults the best schedule if the test fails with them.
+    /// Runs the test with `steps`. If the test fails, keeps them as the best schedule and returns true.
     fn adopts(&mut self, steps: Vec<Step>) -> Option<bool> {
         if steps == self.best.steps || self.passed.contains(&steps) {
             return Some(false);
         }
         let mut candidate = Schedule { steps, rest: self.best.rest };
         if candidate.steps.is_empty() {
-            // A bug that needs no fault gets as much time without faults as before.
+            // Keep the total fault-free time unchanged, so that a bug that needs no fault has as long to appear as
+            // before.
             candidate.rest += self.best.steps.iter().map(|step| step.wait).sum();
         }
         for number in 1..=TRIES {
@@ -101,7 +105,7 @@ mod tests {
     use super::*;
     use crate::nemesis::file::{PINNED, parse};
 
-    /// Fails in every second run that has the faults that it needs.
+    /// A fake test that fails on every second run, provided that the schedule contains all faults in `needs`.
     struct Flaky {
         needs: Vec<Step>,
         sizes: Vec<usize>,

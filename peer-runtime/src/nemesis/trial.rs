@@ -1,4 +1,5 @@
-//! The nemesis and the histories of one attempt of a test, for the code that runs and reports the attempt.
+//! Collects the nemesis's activity and the histories of one test attempt, for the code that runs and reports the
+//! attempt.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -8,27 +9,27 @@ use crate::history::{self, HistoryOwner, Recording};
 use crate::scope::{self, Scope};
 use crate::util::mutex::Mutex;
 
-/// By the id of their scope.
+/// The active trials, each with the id of its scope.
 static TRIALS: Mutex<Vec<(u64, Weak<Trial>)>> = Mutex::new(Vec::new());
 
 #[derive(Default)]
 pub(crate) struct Trial {
-    /// Replaces the schedule of the test.
+    /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
     pub(crate) played: OnceLock<Played>,
-    /// When each fault began, from the start of the attempt.
+    /// The start time of each fault, relative to the start of the attempt.
     pub(crate) injected: Mutex<Vec<Duration>>,
     pub(crate) histories: Mutex<Vec<Arc<dyn Recording>>>,
 }
 
 pub(crate) struct Played {
     pub(crate) schedule: Schedule,
-    /// `None` if the schedule was not drawn.
+    /// The seed that generated the schedule, or `None` if the schedule was supplied ready-made.
     pub(crate) seed: Option<u64>,
 }
 
 impl Trial {
-    /// Collects what happens in `scope`, for as long as this trial exists.
+    /// Registers this trial to collect the faults and histories of `scope`, until the trial is dropped.
     pub(crate) fn watch(self: &Arc<Self>, scope: &Scope) {
         let mut trials = TRIALS.lock();
         trials.retain(|(_, trial)| trial.strong_count() > 0);
@@ -40,7 +41,7 @@ impl Trial {
     }
 }
 
-/// Connects each new history with the test or group of its thread.
+/// Installs a hook that attaches each new history to the test or group of the thread that creates it.
 pub(crate) fn watch_histories() {
     history::observe(add_history);
 }

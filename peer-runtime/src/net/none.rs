@@ -1,4 +1,4 @@
-//! Stands in for networks without the feature `faults`.
+//! The stand-in for networks in builds without the feature `faults`.
 
 use std::ffi::OsString;
 use std::io;

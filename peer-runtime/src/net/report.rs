@@ -1,13 +1,13 @@
-//! What a network adds to the result of a test.
+//! The network's contribution to a test report.
 
 use crate::diag::caveat::Doubt;
 
 #[derive(Debug, Default)]
 pub(crate) struct NetworkReport {
-    /// What makes even a pass doubtful.
+    /// Warnings that cast doubt on the result, even if the test passed.
     pub(crate) doubts: Vec<Doubt>,
-    /// After a failure: the seed, and the frames of each pair.
+    /// The network's seed and the frame counts for each pair of hosts. Set only if the test failed.
     pub(crate) traffic: Option<String>,
-    /// After a failure: names and contents of files for the bundle.
+    /// The names and contents of files to add to the bundle. Empty unless the test failed.
     pub(crate) files: Vec<(&'static str, Vec<u8>)>,
 }

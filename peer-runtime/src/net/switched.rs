@@ -1,4 +1,4 @@
-//! Networks with the feature `faults`.
+//! The implementation of networks, for builds with the feature `faults`.
 
 mod protocol;
 pub(crate) mod rule;

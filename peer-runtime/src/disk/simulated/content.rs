@@ -1,4 +1,4 @@
-//! A copy of the bytes of a file, in memory. Holes and zeros take no space.
+//! An in-memory copy of a file's content. Holes and all-zero blocks use no memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -9,28 +9,29 @@ use std::time::SystemTime;
 
 use crate::os::disk::{Inode, next_data};
 
-/// The most bytes that the files of one disk may have.
+/// The maximum total size of the files on one disk, in bytes.
 pub(super) const CAPACITY: u64 = 2 << 30;
 const BLOCK: usize = 64 << 10;
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
-/// How often a block is read until two reads agree. A read beside a write may tear a sector, which no disk does.
+/// The maximum number of times that a block is read to get two identical results. A read that races with a write may
+/// see a half-written sector, which a real disk never stores.
 const READS: usize = 8;
 
 #[derive(Clone, Default)]
 pub(super) struct Content {
     length: u64,
-    /// By offset. Only the last block of a file is shorter than [`BLOCK`].
+    /// The non-zero blocks, keyed by file offset. Only the last block of a file is shorter than [`BLOCK`].
     blocks: BTreeMap<u64, Arc<[u8]>>,
     modified: Option<SystemTime>,
 }
 
 /// How a file differs from its copy.
 pub(super) struct Difference {
-    /// The offsets of the blocks of the copy that the file does not have.
+    /// The offsets of the blocks in the copy whose content differs from the file.
     blocks: Vec<u64>,
     /// The number of bytes that were appended or changed.
     pub(super) written: u64,
-    /// The number of bytes that were cut off.
+    /// The number of bytes that were removed by truncation.
     pub(super) truncated: u64,
 }
 
@@ -41,17 +42,17 @@ impl Difference {
 }
 
 impl Content {
-    /// The bytes of memory that it takes.
+    /// Returns the memory that this copy uses, in bytes.
     pub(super) fn size(&self) -> u64 {
         self.blocks.values().map(|block| block.len() as u64).sum()
     }
 
-    /// Copies the file again, into at most `room` bytes. The copies share unchanged blocks.
+    /// Returns a fresh copy of the file that uses at most `room` bytes. It shares unchanged blocks with `self`.
     pub(super) fn updated(&self, inode: &Inode, room: u64) -> io::Result<Self> {
         self.read(inode, u64::MAX, room)
     }
 
-    /// Leaves out the blocks from `end` on.
+    /// Copies the file, skipping the blocks that start at or after the offset `end`.
     fn read(&self, inode: &Inode, end: u64, mut room: u64) -> io::Result<Self> {
         let (file, metadata) = (inode.open_to_read()?, inode.metadata()?);
         let mut copy = Self { length: metadata.len(), blocks: BTreeMap::new(), modified: metadata.modified().ok() };

@@ -1,4 +1,4 @@
-//! The thread of a disk. It answers the suspended system calls of the peer, and runs the requests of the test.
+//! The controller thread of a disk. It answers the peer's suspended system calls and executes the test's requests.
 
 use std::collections::VecDeque;
 use std::io;
@@ -37,7 +37,7 @@ impl Call {
     }
 }
 
-/// A sync of this disk that has no answer yet.
+/// A sync call on this disk that has not been answered yet.
 struct PendingSync {
     call: Call,
     effects: Vec<Effect>,
@@ -49,9 +49,10 @@ pub(super) struct Controller {
     pub(super) image: Image,
     pub(super) faults: Faults,
     pending: VecDeque<PendingSync>,
-    /// They wait for the path of a held sync.
+    /// The callers that are waiting for a sync to be held. Each receives the path being synced.
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
-    /// Why the image may lack something that was synced. The peer runs on, but a power loss is refused.
+    /// The first error that may have kept synced data out of the image. If it is set, the peer keeps running, but a
+    /// request for a power loss fails.
     problem: Option<io::Error>,
     /// The first file that the peer has synced outside its directory since the last power loss.
     synced_outside: Option<PathBuf>,
@@ -82,7 +83,7 @@ impl Controller {
         }
     }
 
-    /// Answers the syncs that are due. Returns the time until the next one is.
+    /// Answers the syncs that are due, and returns the time until the next sync is due.
     fn advance(&mut self) -> Duration {
         let fault = self.faults.sync();
         if !self.pending.is_empty() {
@@ -91,7 +92,7 @@ impl Controller {
         }
         if fault == Some(SyncFault::Hold) {
             if let Some(sync) = self.pending.front() {
-                // A watcher may have given up.
+                // Sending fails if a watcher has stopped waiting, which is harmless.
                 self.watchers.drain(..).for_each(|watcher| drop(watcher.send(sync.path.clone())));
             }
             return Duration::MAX;
@@ -105,7 +106,7 @@ impl Controller {
                     return delay - waited;
                 }
                 Some(SyncFault::Fail) => sync.call.answer(Answer::Error(Errno::IO)),
-                // A simulated sync need not wait for the real disk, too.
+                // The image records this sync, so skip the slow sync of the real disk.
                 _ if self.problem.is_none() && disk::is_plain_sync(&sync.call.notification) => {
                     self.complete(&sync.call, &sync.effects, Answer::Value(0));
                 }
@@ -116,13 +117,14 @@ impl Controller {
     }
 
     pub(super) fn receive(&mut self, call: &Call) {
-        // The files of a killed caller cannot be read, and its call has promised nothing.
+        // Ignore the error if the caller was killed: its open files cannot be inspected, and an unanswered call
+        // guarantees no durability.
         if let Err(error) = self.admit(call)
             && call.is_waiting()
         {
             self.fail(error);
             if disk::is_plain_sync(&call.notification) {
-                // Its file is unknown, but it must not escape a fault.
+                // The synced file is unknown, but queue the call anyway, so that sync faults still apply to it.
                 let (call, since) = (call.clone(), Instant::now());
                 self.pending.push_back(PendingSync { call, effects: Vec::new(), path: ".".into(), since });
             } else {
@@ -164,7 +166,7 @@ impl Controller {
         })
     }
 
-    /// What the effect syncs on this disk.
+    /// Returns the relative path that the effect syncs, or `None` if it syncs nothing on this disk.
     fn synced_path(&mut self, effect: &Effect) -> io::Result<Option<PathBuf>> {
         match effect {
             Effect::SyncAll => Ok(Some(".".into())),
@@ -190,7 +192,7 @@ impl Controller {
         {
             self.fail(error);
         }
-        // Has no effect if a creation has answered.
+        // This does nothing if `apply` has already answered the call by creating a file.
         call.answer(answer);
     }
 
@@ -226,7 +228,7 @@ impl Controller {
         self.problem.get_or_insert(error);
     }
 
-    /// Fails if the disk has lost track of the peer.
+    /// Fails if an earlier error has left the disk unable to tell what the peer has synced.
     pub(super) fn check(&self) -> io::Result<()> {
         let Some(problem) = &self.problem else { return Ok(()) };
         Err(io::Error::other(format!("the disk cannot tell what the node has synced: {problem}")))
@@ -248,7 +250,7 @@ impl Controller {
         loss.exempt.extend(self.image.exempt.iter().cloned());
         loss.has_synced = self.has_synced || !loss.exempt.is_empty();
         self.faults.lost_power(&loss, self.synced_outside.take());
-        // The next start takes the whole directory as synced.
+        // Reset the image, so that the next start treats the whole directory as synced.
         self.image = Image::empty(&self.image.names.path)?;
         Ok(loss)
     }

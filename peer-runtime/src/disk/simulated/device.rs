@@ -1,4 +1,5 @@
-//! The handle to the disk of a peer. The disk lasts over restarts; each process has its own seccomp listener.
+//! The handle to a peer's disk. The disk persists across restarts, while each new process gets its own seccomp
+//! listener.
 
 use std::io;
 use std::path::PathBuf;
@@ -41,7 +42,7 @@ impl Device {
         Ok(Self { jobs, switches, is_fillable: options.fillable })
     }
 
-    /// Has `spawn` start a process whose system calls reach this disk.
+    /// Starts a process through the `spawn` callback, with its system calls intercepted by this disk.
     pub(crate) async fn spawn<F: Future<Output = Result<Spawned, Error>>>(
         &self,
         mut request: SpawnRequest,
@@ -60,7 +61,8 @@ impl Device {
         Ok(spawned)
     }
 
-    /// Receives calls on a thread that does nothing slow: until then, a signal can interrupt them.
+    /// Receives the intercepted system calls. This thread must do nothing slow, because a signal can interrupt a call
+    /// until it has been received.
     fn listen(&self, listener: &Arc<Listener>) {
         loop {
             let call = match listener.next() {
@@ -76,24 +78,24 @@ impl Device {
         }
     }
 
-    /// Releases held syncs, so that the peer can stop in order. The final stop of a peer heals every fault.
+    /// Releases held syncs, so that the peer can shut down cleanly. If this is the peer's final stop, heals all faults.
     pub(crate) fn before_stop(&self, is_final: bool) {
         self.tell(move |disk| if is_final { disk.faults.heal() } else { disk.faults.end_hold() });
     }
 
-    /// Call it when all processes of the peer have ended, and before the test learns of that.
+    /// Tells the disk that all processes of the peer have ended. Call it before the test is notified of the exit.
     pub(crate) async fn after_end(&self) {
         self.tell(Controller::process_ended);
-        // Only waits. The next request of the test reports a failure.
+        // This empty request only waits for the previous job. If that job failed, the test's next request reports it.
         let _ = self.ask(|_| Ok(())).await;
     }
 
-    /// Lets no more sync complete until the next start.
+    /// Prevents any further sync from completing until the peer starts again.
     pub(crate) fn cut_power(&self) {
         self.switches.is_off.store(true, Ordering::Release);
     }
 
-    /// Undoes what was not synced. No process of the peer may run.
+    /// Undoes all unsynced changes. All processes of the peer must have ended.
     pub(crate) async fn lose_power(&self) -> io::Result<PowerLoss> {
         self.ask(Controller::lose_power).await
     }
@@ -106,7 +108,8 @@ impl Device {
         self.ask(|disk| disk.check().map(|()| disk.faults.set_full(true))).await
     }
 
-    /// Fails if a call may have escaped the faults.
+    /// Heals all faults. Fails if the disk has lost track of the peer, since a system call may then have escaped the
+    /// faults.
     pub(crate) async fn heal(&self) -> io::Result<()> {
         self.tell(|disk| disk.faults.heal());
         self.ask(|disk| disk.check()).await
@@ -116,7 +119,8 @@ impl Device {
         self.ask(|disk| disk.check().and_then(|()| disk.image.sync_all())).await
     }
 
-    /// Waits for a held sync. Returns `None` if syncs are not held, or no longer.
+    /// Waits until a sync is held, and returns the path being synced. Returns `None` if no hold is active, or if the
+    /// hold ends first.
     pub(crate) async fn held(&self) -> Option<PathBuf> {
         let (watcher, path) = oneshot::channel();
         self.tell(|disk| disk.watchers.push(watcher));
@@ -133,7 +137,7 @@ impl Device {
     }
 
     fn tell(&self, job: impl FnOnce(&mut Controller) + Send + 'static) {
-        // Fails if the thread has panicked, which `ask` reports.
+        // Sending fails if the controller thread has panicked. `ask` reports that case.
         let _ = self.jobs.send(Box::new(job));
     }
 }

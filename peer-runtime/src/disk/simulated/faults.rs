@@ -1,4 +1,4 @@
-//! The faults that a disk has at the moment, and how reports show them.
+//! The active faults of a disk, and their descriptions in reports.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::util::timeouts::display;
 
 const FULL: &str = "the disk is full";
 
-/// A limit of the simulation that the console of a peer mentions once.
+/// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) enum Remark {
     LostTrack,
@@ -24,17 +24,18 @@ pub(super) enum Remark {
     WriteThrough,
 }
 
-/// What other threads read or set without waiting for the disk.
+/// Flags that other threads read or set without waiting for the controller thread.
 #[derive(Default)]
 pub(super) struct Switches {
     pub(super) is_full: AtomicBool,
-    /// From the cut of the power until the next start. A child that outlives its parent for a moment syncs nothing.
+    /// True from a power cut until the next start. It stops a child that briefly outlives its parent from syncing
+    /// anything.
     pub(super) is_off: AtomicBool,
 }
 
 pub(super) struct Faults {
     peer: String,
-    /// Its label, or else its name.
+    /// The peer's display name: its label if it has one, otherwise its name.
     shown: String,
     owner: Arc<dyn Owner>,
     pub(super) switches: Arc<Switches>,
@@ -42,7 +43,8 @@ pub(super) struct Faults {
     full: Option<FaultBand>,
     off: Option<FaultBand>,
     remarked: HashSet<Remark>,
-    /// These stand until the fault meets a sync, until a write is refused, and until a power loss meets a file.
+    /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a sync, `no_write` when a
+    /// write is refused, and `no_file` when a power loss finds a file.
     no_sync: Option<Caveat>,
     no_write: Option<Caveat>,
     no_file: Option<Caveat>,
@@ -79,7 +81,7 @@ impl Faults {
             SyncFault::Fail => "syncs fail".to_owned(),
         });
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
-        // The same fault again is not a second one.
+        // Setting the active fault again must not raise a second caveat.
         if fault != before {
             self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
         }
@@ -118,12 +120,13 @@ impl Faults {
         self.set_full(false);
     }
 
-    /// `outside` is a file that the peer has synced outside its directory.
+    /// Records a power loss for the report. `outside` is a file that the peer has synced outside its directory.
     pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
         self.off.take().inspect(FaultBand::end);
         self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
         let node = || self.peer.clone();
-        // One power loss with files is enough: another one may come before the first write.
+        // Withdraw the caveat for good once any power loss finds files, since another power loss may well happen before
+        // the first write.
         let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(node())));
         if loss.had_files() {
             no_file.withdraw();

@@ -1,4 +1,5 @@
-//! What survives a power loss: names and contents. Where it is unknown whether something was synced, it survives.
+//! The image of a disk: the file names and contents that survive a power loss. Data that may or may not have been
+//! synced is treated as synced.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::Metadata;
@@ -12,7 +13,8 @@ use super::live::{self, about};
 use super::names::{Changes, Names};
 use crate::os::disk::{Birth, Inode, InodeId, timestamp_barrier};
 
-/// Above this many bytes or files whose removal is not synced, all names become durable, as in a journal commit.
+/// When unsynced deletions exceed this many bytes (or `DELETED_FILES` files), all names become durable, as in a journal
+/// commit.
 const DELETED_BYTES: u64 = 256 << 20;
 const DELETED_FILES: usize = 1000;
 
@@ -21,25 +23,27 @@ type Stamp = (i64, i64, u64);
 
 pub(super) struct Image {
     pub(super) names: Names,
-    /// A file that is missing here is empty.
+    /// The durable content of each file. A file without an entry is empty after a power loss.
     pub(super) contents: HashMap<InodeId, Content>,
     size: u64,
-    /// The size and the number of contents at the last search for deleted files.
+    /// The values of `size` and `contents.len()` at the last search for deleted files.
     searched_at: (u64, usize),
-    /// The relative paths of the files that have kept writes without a sync.
+    /// The relative paths of the files whose writes count as durable without a sync.
     pub(super) exempt: BTreeSet<PathBuf>,
-    /// How often each path outside was created with `O_SYNC`. The inodes are unknown.
+    /// How many times each path outside the peer's directory was created with `O_SYNC`. The inodes of these files are
+    /// unknown.
     pub(super) created_elsewhere: HashMap<PathBuf, u32>,
-    /// Files whose writes need no sync, until the process ends.
+    /// The files whose writes are durable without a sync. The set is cleared when the process ends.
     write_through: HashSet<Birth>,
-    /// Inodes that were synced without a name in the directory. They are copied if they get one.
+    /// The inodes that were synced while they were outside the peer's directory. Their content is copied into the image
+    /// if they later get a name inside it.
     synced_elsewhere: HashSet<Birth>,
-    /// The same for mapped files, of which only the inode number is known. A file that is younger than the sync has
-    /// only reused that number.
+    /// The sync times of memory-mapped files outside the peer's directory, keyed by inode number, since nothing else is
+    /// known about them. A file created after the sync is a different file that has reused the number.
     mapped_elsewhere: HashMap<u64, SystemTime>,
-    /// An inode that is older than this, and is moved into the directory, counts as synced.
+    /// An inode that was created before this time counts as synced when it is moved into the directory.
     synced_before: SystemTime,
-    /// The directory as the last process left it. The test has made all later changes.
+    /// The state of the directory when the last process ended. Any later change was made by the test.
     left: HashMap<Birth, Stamp>,
 }
 
@@ -63,7 +67,7 @@ impl Image {
         })
     }
 
-    /// The relative path of an inode, if it is on this disk.
+    /// Returns the inode's path relative to the peer's directory, or `None` if the inode is not on this disk.
     pub(super) fn locate(&self, inode: &Inode) -> io::Result<Option<PathBuf>> {
         let mut path = inode.path()?;
         if !path.starts_with(&self.names.path) && !self.names.contains(inode.id) {
@@ -73,7 +77,7 @@ impl Image {
         Ok(Some(self.names.relative(&path)))
     }
 
-    /// The file of this disk that has this inode number.
+    /// Finds the file on this disk that has the given inode number.
     pub(super) fn find(&self, number: u64) -> io::Result<Option<Inode>> {
         if let Some(known) = self.names.inodes().find(|inode| inode.id.number == number && inode.kind.is_file()) {
             return Ok(Some(known.clone()));
@@ -83,7 +87,7 @@ impl Image {
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
-        // The end of the process copies such a file once.
+        // Sync only the name of a write-through file. Its content is copied once, when the process ends.
         if self.write_through.contains(&inode.birth) && self.names.contains(inode.id) {
             let imports = self.sync_name(inode)?;
             return self.sync_each(imports, false);
@@ -114,7 +118,8 @@ impl Image {
         Ok(())
     }
 
-    /// If a file that was created outside with `O_SYNC` has left its path, it may be any file that was never synced.
+    /// Treats all never-synced files as durable if a file that was created with `O_SYNC` outside the directory may have
+    /// been moved. Its inode is unknown, so it could now be any of those files.
     fn keep_possible_imports(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.created_elsewhere).iter().all(|(path, times)| *times == 1 && path.is_file()) {
             return Ok(());
@@ -128,7 +133,8 @@ impl Image {
         Ok(())
     }
 
-    /// Remembers a sync outside. It covers the path, too: any directory on it may be moved in.
+    /// Records a sync of an inode outside the peer's directory. The inode's ancestors count as synced too, because any
+    /// of them may later be moved into the directory.
     fn sync_elsewhere(&mut self, inode: &Inode) -> io::Result<()> {
         let path = inode.path()?;
         let ancestors = path.ancestors().skip(1).take_while(|directory| !directory.starts_with(&self.names.path));
@@ -146,7 +152,8 @@ impl Image {
         if self.write_through.insert(inode.birth) { self.sync(inode) } else { Ok(()) }
     }
 
-    /// Records the end of the peer's processes. What they have not synced stays at risk, as it would in the page cache.
+    /// Records that the peer's processes have ended. Their unsynced changes can still be lost, as they could in the
+    /// page cache.
     pub(super) fn process_ended(&mut self) -> io::Result<()> {
         let mut written = std::mem::take(&mut self.write_through);
         written.extend(self.created_elsewhere.keys().filter_map(|path| Some(Birth::of(&path.metadata().ok()?))));
@@ -157,7 +164,7 @@ impl Image {
         Ok(())
     }
 
-    /// Syncs what the test has changed while no process ran.
+    /// Marks as synced the changes that the test made while the peer was not running.
     pub(super) fn adopt_changes(&mut self) -> io::Result<()> {
         if root_at(&self.names.path)?.id != self.names.root.id {
             *self = Self::empty(&self.names.path)?;
@@ -194,7 +201,8 @@ impl Image {
         Ok(())
     }
 
-    /// Returns the inodes that have come from elsewhere, and whose content is durable already.
+    /// Makes the inode's name durable. Returns the inodes that were moved in from outside and whose content is already
+    /// durable.
     fn sync_name(&mut self, inode: &Inode) -> io::Result<Vec<Inode>> {
         let Changes { added, removed } = self.names.sync(inode)?;
         for inode in removed {
@@ -219,7 +227,7 @@ impl Image {
         Ok(imports)
     }
 
-    /// Whether another process may have synced this file under another name.
+    /// Whether the file has a hard link outside the directory, through which another process may have synced it.
     fn has_link_outside(&self, inode: &Inode) -> io::Result<bool> {
         let count = live::link_count(inode)?;
         Ok(inode.kind.is_file() && count > 1 && live::links(&self.names.path, inode)?.len() < count)

@@ -1,4 +1,4 @@
-//! The directory as the peer sees it. The peer may change it during any of these functions.
+//! Reads the real directory, as the peer sees it. The peer may modify the directory while any of these functions runs.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 
 use crate::os::disk::{Inode, InodeId};
 
-/// How often a search starts again because the peer has renamed the file meanwhile.
+/// The maximum number of attempts to find a file that the peer keeps renaming during the search.
 const ATTEMPTS: usize = 10_000;
 
-/// A name of an inode.
+/// A directory entry (hard link) that refers to an inode.
 pub(super) struct Link {
     pub(super) directory: Inode,
     pub(super) name: OsString,
@@ -48,13 +48,13 @@ pub(super) fn about(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// The number of names that an inode has, anywhere.
+/// Returns the number of hard links to an inode, inside or outside the peer's directory.
 pub(super) fn link_count(inode: &Inode) -> io::Result<usize> {
     let count = inode.metadata()?.nlink() as usize;
     Ok(if inode.kind.is_dir() { count.min(1) } else { count })
 }
 
-/// The names that an inode has below `root`.
+/// Returns the inode's hard links below `root`.
 pub(super) fn links(root: &Path, inode: &Inode) -> io::Result<Vec<Link>> {
     let mut previous = None;
     for _ in 0..ATTEMPTS {
@@ -68,13 +68,14 @@ pub(super) fn links(root: &Path, inode: &Inode) -> io::Result<Vec<Link>> {
             return Ok(if path.starts_with(root) { vec![link] } else { Vec::new() });
         }
         if count == 1 && is_name_below(root, &path) {
-            continue; // That name has just changed.
+            continue; // The file was just renamed, so try again.
         }
         let mut paths = walk(root)?;
         paths.retain(|_, metadata| InodeId::of(metadata) == inode.id);
         let links =
             paths.keys().filter_map(|path| link_at(path, inode.id).transpose()).collect::<io::Result<Vec<_>>>()?;
-        // Missing names are outside, or a rename has hidden them from the walk. A second walk decides that.
+        // Links that the walk did not find are either outside `root` or were hidden by a concurrent rename. If a second
+        // walk gives the same result, they are outside.
         let outcome = Some((path, paths.keys().cloned().collect::<Vec<_>>()));
         if links.len() >= count || (links.len() == paths.len() && outcome == previous) {
             return Ok(links);

@@ -1,7 +1,8 @@
-//! The names that survive a power loss.
+//! Tracks the *durable* names: the directory entries that survive a power loss.
 //!
-//! A rename is atomic, even if only one of its two directories is synced. So an inode that gains or loses a durable name
-//! is *settled*: its durable names become its current ones. That may displace other inodes, which are settled in turn.
+//! A rename is atomic, even if only one of its two directories is synced. So whenever an inode gains or loses a durable
+//! name, it is *settled*: all its durable names are replaced with its current names. This may displace other inodes,
+//! which are then settled too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -11,12 +12,13 @@ use std::path::{Path, PathBuf};
 use super::live::{self, Link};
 use crate::os::disk::{Inode, InodeId};
 
-/// How often a directory is listed if names vanish before they are opened.
+/// The maximum number of times that a directory is listed. A listing is repeated if an entry vanishes before it is
+/// opened.
 const LISTINGS: usize = 4;
 
 struct Record {
     inode: Inode,
-    /// Its directories, and its name in each.
+    /// The inode's durable names, as pairs of parent directory and file name.
     names: BTreeSet<(InodeId, OsString)>,
     children: BTreeMap<OsString, InodeId>,
 }
@@ -27,7 +29,8 @@ pub(super) struct Names {
     records: HashMap<InodeId, Record>,
 }
 
-/// The inodes that got their first durable name, and those that lost their last one.
+/// The result of a sync: the inodes that gained their first durable name, and the inodes that lost their last durable
+/// name.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) added: Vec<Inode>,
@@ -53,7 +56,7 @@ impl Names {
         children.filter_map(|(name, id)| Some((name, &self.records.get(id)?.inode)))
     }
 
-    /// Everything below the root, each directory before its content.
+    /// Returns all durable entries below the root. Each directory sorts before its content.
     pub(super) fn tree(&self) -> BTreeMap<PathBuf, Inode> {
         let (mut tree, mut directories) = (BTreeMap::new(), vec![(self.path.clone(), self.root.id)]);
         while let Some((path, directory)) = directories.pop() {
@@ -70,7 +73,8 @@ impl Names {
         if relative.as_os_str().is_empty() { ".".into() } else { relative.to_owned() }
     }
 
-    /// Whether the inode has one durable path, which still leads to it. Most syncs end here.
+    /// Whether the inode has exactly one durable path, and that path still leads to the inode. This is the fast path of
+    /// most syncs.
     fn is_in_place(&self, mut id: InodeId) -> bool {
         while id != self.root.id {
             let record = self.records.get(&id).filter(|record| record.names.len() == 1);
@@ -82,11 +86,11 @@ impl Names {
         true
     }
 
-    /// Makes the path of an inode durable, and the names in it if it is a directory.
+    /// Makes the inode's path durable. If the inode is a directory, also makes its entries durable.
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<Changes> {
         let (unsettled, settled, added) = Default::default();
         let mut update = Update { names: self, unsettled, settled, added };
-        // The sync of a deleted file does not make the deletion durable.
+        // Syncing a deleted file does not make the deletion durable.
         let links = live::link_count(inode)?;
         if links > 1 || (links == 1 && !update.names.is_in_place(inode.id)) {
             update.unsettled.push(inode.clone());
@@ -132,10 +136,10 @@ impl Update<'_> {
         Ok(())
     }
 
-    /// Makes the current meaning of a name durable. Returns whether the name exists.
+    /// Makes the current state of one directory entry durable. Returns whether the entry exists.
     fn read_name(&mut self, directory: &Inode, name: &OsStr) -> io::Result<bool> {
         let inode = directory.child(name)?;
-        // A known inode may have a former name.
+        // An inode that is already in the image may still have an outdated durable name, so it must be settled again.
         let known = inode.clone().filter(|inode| self.names.contains(inode.id));
         if self.assign(directory, name, inode.as_ref()) {
             known.into_iter().for_each(|inode| self.unsettle(inode));
@@ -143,7 +147,7 @@ impl Update<'_> {
         Ok(inode.is_some())
     }
 
-    /// Returns whether that changes anything.
+    /// Points the durable entry `name` at `inode`, or removes the entry for `None`. Returns whether the entry changed.
     fn assign(&mut self, directory: &Inode, name: &OsStr, inode: Option<&Inode>) -> bool {
         let children = &mut self.record(directory).children;
         let displaced = match inode {
@@ -198,7 +202,8 @@ impl Update<'_> {
         for (directory, name) in former {
             let directory = self.names.records[&directory].inode.clone();
             self.assign(&directory, &name, None);
-            // A rename that has replaced this inode leaves no moment without the name.
+            // If a rename has replaced this inode, give the name to the replacement. A rename is atomic, so the name
+            // must never be missing.
             if let Some(successor) = directory.child(&name)?.filter(|successor| successor.id != inode.id) {
                 if self.names.contains(successor.id) {
                     self.unsettle(successor.clone());
@@ -207,7 +212,7 @@ impl Update<'_> {
             }
         }
         if links.is_empty() {
-            // What was moved out of a directory survives the deletion of that directory.
+            // Settle the former children, so that files that were moved out of this directory survive its deletion.
             let children: Vec<OsString> = self.names.children(inode.id).map(|(name, _)| name.clone()).collect();
             for name in children {
                 self.assign(inode, &name, None);

@@ -1,7 +1,7 @@
-//! Returns the directory to its image. No process of the peer runs meanwhile.
+//! Restores the peer's directory from its image. No process of the peer runs during the restore.
 //!
-//! Nothing outside the directory changes: no path here leads through a symbolic link, and a file that has a hard link
-//! outside is replaced, not rewritten.
+//! Nothing outside the directory is modified: symbolic links are never followed, and a file that has a hard link
+//! outside the directory is replaced instead of being rewritten in place.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata, Permissions};
@@ -16,7 +16,7 @@ use crate::disk::loss::{FileLoss, NameChange, PowerLoss};
 use crate::os::disk::{Inode, InodeId, is_mount_point};
 use crate::util::name::random_name;
 
-/// Anything but a directory that survives.
+/// A file, or any other non-directory, that survives the power loss.
 struct Survivor<'a> {
     inode: &'a Inode,
     durable: Vec<&'a Path>,
@@ -26,7 +26,7 @@ struct Survivor<'a> {
 struct Restoration<'a> {
     image: &'a Image,
     losses: Vec<FileLoss>,
-    /// The directories that were made writable, with their own permissions.
+    /// The directories that were temporarily made writable, with their original permissions.
     unlocked: BTreeMap<PathBuf, Permissions>,
 }
 
@@ -66,7 +66,8 @@ fn survivors<'a>(
 impl Restoration<'_> {
     fn run(&mut self, current: &BTreeMap<PathBuf, Metadata>, durable: &BTreeMap<PathBuf, Inode>) -> io::Result<()> {
         let survivors = survivors(current, durable);
-        // Files wait here while their names are taken, or their directories are missing.
+        // A staging directory holds files while their durable names are still occupied, or their parent directories are
+        // missing.
         let stage = self.image.names.path.join(random_name(".power-off"));
         fs::create_dir(&stage).map_err(about(&stage))?;
         let mut staged = Vec::new();
@@ -95,7 +96,8 @@ impl Restoration<'_> {
         fs::remove_dir(stage)
     }
 
-    /// Reverts the content of a file. Returns whether the file has left its names, and waits at `place`.
+    /// Reverts the content of a file. Returns whether the file was moved to the staging path `place` and still needs
+    /// its durable names.
     fn revert(&mut self, survivor: &Survivor<'_>, place: &Path) -> io::Result<bool> {
         let Survivor { inode, durable, current } = survivor;
         let content = self.image.contents.get(&inode.id).cloned().unwrap_or_default();
@@ -133,7 +135,7 @@ impl Restoration<'_> {
     }
 
     fn report_survivor(&mut self, Survivor { durable, current, .. }: &Survivor<'_>, difference: Option<&Difference>) {
-        // The bytes of a file count for its first name only.
+        // If a file has several names, report its lost bytes only under the first name.
         let mut bytes = difference.map(|difference| (difference.written, difference.truncated));
         let mut former = durable.iter().filter(|path| !current.contains(path));
         for path in current {

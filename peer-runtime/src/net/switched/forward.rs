@@ -12,7 +12,7 @@ use super::joining::connect_from;
 use crate::api::options::Endpoint;
 use crate::util::io_thread;
 
-/// Returns the loopback address, and the task that serves it.
+/// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the forwarding task.
 pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;
@@ -24,7 +24,7 @@ pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, A
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((client, _)) => drop(connections.spawn(relay(client, from, to))),
-                    // This process lacks descriptors. Later clients are refused.
+                    // This process has run out of file descriptors. Stop listening, so that later clients are refused.
                     Err(_) => break,
                 },
                 Some(_) = connections.join_next() => {}
@@ -43,7 +43,7 @@ async fn relay(mut client: TcpStream, from: Endpoint, to: SocketAddr) {
         tokio::io::copy_bidirectional(&mut client, &mut server).await
     };
     if relayed.await.is_err() {
-        // Passes the error on as a reset. Fails if the client has gone.
+        // Pass the error on to the client as a TCP reset. This fails only if the client has already disconnected.
         let _ = SockRef::from(&client).set_linger(Some(Duration::ZERO));
     }
 }

@@ -1,4 +1,4 @@
-//! Puts processes and connections of the origin into a network.
+//! Attaches new processes and the origin's own connections to a network.
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,20 +38,21 @@ pub(super) fn verify(options: &StartOptions) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes a process start at the endpoint of a peer, if the peer has one.
+/// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
 pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) -> Result<(), Error> {
     let Some(endpoint) = options.endpoint() else { return Ok(()) };
     let network = Network::of(endpoint).ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
     let name = options.name.clone();
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
     request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
-    // No route leads to the machine's proxy. The option `env` comes later, and overrides this.
+    // Remove the proxy variables, because the machine's proxy is unreachable from the network. The option `env` is
+    // applied later and can set them again.
     request.env.splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
     request.env.push((ip::VARIABLE.into(), EnvValue::Set(endpoint.to_string().into())));
     Ok(())
 }
 
-/// Connects from an endpoint, or else from this machine. Call it on the I/O thread.
+/// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the I/O thread.
 pub(crate) async fn connect_from(endpoint: Option<Endpoint>, to: SocketAddr) -> io::Result<TcpStream> {
     let Some(endpoint) = endpoint else { return TcpStream::connect(to).await };
     let network = Network::of(endpoint).ok_or(io::ErrorKind::NetworkUnreachable)?;

@@ -34,8 +34,9 @@ const ANSWER: Duration = Duration::from_secs(30);
 /// The latest network of each subnet.
 static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::new());
 
-/// The number of the latest network of each subnet, or 0. It outlasts the network, so that a client that reconnects gets
-/// an error and sends nothing to the machine's own network. A signal handler may read it.
+/// The id of the latest network in each subnet, or 0 if there was none. The id stays set after the network ends, so
+/// that a client that reconnects gets an error instead of sending packets to the machine's real network. A signal
+/// handler may read this array.
 static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 
 #[derive(Debug)]
@@ -53,13 +54,14 @@ struct Addresses {
     latest: u8,
 }
 
-/// Runs a function that waits for a switch, so that no runtime waits. It finishes even if the future is dropped.
+/// Runs a function that blocks on the switch in the blocking thread pool, so that it cannot stall an async runtime. The
+/// function finishes even if the future is dropped.
 pub(super) async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     io_thread::handle().spawn_blocking(run).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 impl Network {
-    /// Starts a network. `on_lost` receives the reason if its switch ends by itself.
+    /// Starts a network. If its switch exits unexpectedly, `on_lost` is called with the reason.
     pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Self>, Error> {
         let failed = |kind, what: String| Error::new(kind, "creating a network", what);
         let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
@@ -71,7 +73,7 @@ impl Network {
         let spawned = io_thread::run(client::spawn(request, None)).await;
         let Spawned { process, stdin, console, .. } =
             spawned.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())).map_err(broken)?;
-        // After an error, the switch ends when its socket closes.
+        // No cleanup is needed if a later step fails, because the switch exits when its socket closes.
         let network = Self::register(seed, Arc::clone(&process), stdin.into()).map_err(broken)?;
         let (network, set_up) = unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
         if let Some((is_refused, problem)) = set_up.map_err(broken)? {
@@ -81,7 +83,8 @@ impl Network {
         Ok(network)
     }
 
-    /// Takes the subnets in turn, since a client may keep connections to the addresses of an earlier network.
+    /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client may still have
+    /// connections to the addresses of an earlier network.
     fn register(seed: u64, switch: Arc<Process>, socket: UnixStream) -> io::Result<Arc<Self>> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         socket.set_nonblocking(false)?;
@@ -97,7 +100,7 @@ impl Network {
         Ok(network)
     }
 
-    /// The network of an endpoint, unless it has ended.
+    /// Returns the network that an endpoint belongs to, or `None` if that network has ended.
     pub(super) fn of(endpoint: Endpoint) -> Option<Arc<Self>> {
         let network = NETWORKS.lock().get(&Subnet::of(endpoint.ip)?)?.upgrade();
         network.filter(|network| network.setup.id == endpoint.network)
@@ -107,7 +110,7 @@ impl Network {
         Endpoint { network: self.setup.id, ip: self.setup.subnet.ip(host) }
     }
 
-    /// Returns `None` if all host numbers are reserved.
+    /// Reserves a free host number. Returns `None` if all host numbers are reserved.
     pub(super) fn reserve(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
         let host =
@@ -127,7 +130,8 @@ impl Network {
         hosts.iter().filter_map(|host| addresses.reserved.get(host)).flatten().cloned().collect()
     }
 
-    /// The namespaces for the peer `name`. Creates all reserved hosts, so that they refuse connections at once.
+    /// Returns the namespaces of `host`, for the peer `name` to join. Also creates all other reserved hosts, so that
+    /// connections to them are refused immediately.
     pub(super) fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);
@@ -136,7 +140,7 @@ impl Network {
         self.ask::<Result<_, String>>(&Request::Namespaces { host, highest })?.map_err(io::Error::other)
     }
 
-    /// Creates a socket of a host, from the arguments of `socket(2)`.
+    /// Creates a socket in the namespace of `host`. `arguments` are the arguments of `socket(2)`.
     pub(super) fn socket(&self, host: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
         self.exchange(&Request::Socket { host, arguments }, |socket| {
             Ok(match protocol::receive(socket)? {
@@ -146,7 +150,7 @@ impl Network {
         })?
     }
 
-    /// Sends a request, and blocks until the answer.
+    /// Sends a request to the switch, and blocks until the answer arrives.
     pub(super) fn ask<A: DeserializeOwned>(&self, request: &impl Serialize) -> io::Result<A> {
         self.exchange(request, protocol::receive)
     }
@@ -154,7 +158,8 @@ impl Network {
     fn exchange<A>(&self, request: &impl Serialize, receive: fn(&UnixStream) -> io::Result<A>) -> io::Result<A> {
         let socket = self.socket.lock();
         protocol::send(&socket, request).and_then(|()| receive(&socket)).map_err(|error| {
-            // A late answer must not be taken for the next one. Fails if the switch has ended.
+            // Close the socket, so that a late answer is not mistaken for the answer to the next request. The shutdown
+            // fails if the switch has already exited.
             let _ = socket.shutdown(Shutdown::Both);
             let what = if error.kind() == io::ErrorKind::WouldBlock { "does not answer" } else { "has ended" };
             io::Error::other(format!("the switch of the network (os pid {}) {what}", self.switch.pid))

@@ -12,27 +12,28 @@ use crate::os;
 use crate::util::mutex::Mutex;
 use crate::util::setting;
 
-/// Turns the seccomp filter off.
+/// The environment variable that can turn the seccomp filter off.
 const FILTER: &str = "PEER_NET_FILTER";
 
-/// An error stands for a network that the scope requires, and could not get.
+/// A scope's network session, if any. Holds an error if the scope requires a network that could not be started.
 #[derive(Default)]
 pub(crate) struct ScopeNetwork(Mutex<Option<Result<Arc<Session>, Error>>>);
 
 impl ScopeNetwork {
-    /// Shares the network of the scope around this one.
+    /// Creates the state for a nested scope, which shares the network of the `outer` scope.
     pub(crate) fn inside(outer: Option<&Self>) -> Self {
         let outer = outer.and_then(|outer| outer.0.lock().clone());
         Self(Mutex::new(outer.map(|session| session.map(|session| session.inner()))))
     }
 
-    /// Starts a network of its own. If that fails, so does everything in the scope.
+    /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
+    /// returns that error.
     pub(crate) async fn require(&self, on_lost: impl FnOnce(String) + Send + 'static) {
         let started = Network::start(on_lost).await;
         *self.0.lock() = Some(started.map(Session::owning));
     }
 
-    /// Starts a network for a scope that is running. If that fails, nothing changes.
+    /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
     pub(crate) async fn create(&self, on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Session>, Error> {
         let session = Session::owning(Network::start(on_lost).await?);
         let mut own = self.0.lock();
@@ -50,7 +51,8 @@ impl ScopeNetwork {
         self.0.lock().clone().transpose()
     }
 
-    /// In a scope with a network, lets this thread and all that it starts reach networks.
+    /// If the scope has a network, makes test networks reachable from this thread and from the threads and processes
+    /// that it starts.
     pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
         self.session()?.map_or(Ok(()), |_| install_filter())
     }
@@ -59,7 +61,7 @@ impl ScopeNetwork {
         self.session()?.map(|session| session.reserve()).transpose()
     }
 
-    /// Gives a new peer an endpoint, unless its options decide that.
+    /// Reserves a network endpoint for a new peer, unless its option `network` is already set.
     pub(crate) fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
         match (options.network, self.session()?) {
             (Some(None), _) | (None, None) => {}
@@ -75,18 +77,18 @@ impl ScopeNetwork {
         Ok(())
     }
 
-    /// Fails if the switch is lost. Blocks until it has answered.
+    /// Builds the network's part of the test report. Blocks until the switch answers, and fails if the switch is lost.
     pub(crate) fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
         let Ok(Some(session)) = self.session() else { return Ok(NetworkReport::default()) };
         session.report(has_failed).map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
     }
 
-    /// The seed of its losses.
+    /// Returns the seed of the network's random packet losses.
     pub(crate) fn seed(&self) -> Option<u64> {
         Some(self.session().ok()??.seed())
     }
 
-    /// Heals the faults of the scope, so that its peers can stop in order.
+    /// Heals the scope's network faults, so that its peers can shut down cleanly.
     pub(crate) async fn heal_at_end(&self) {
         if let Ok(Some(session)) = self.session() {
             session.close().await;

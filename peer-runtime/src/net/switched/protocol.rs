@@ -1,4 +1,5 @@
-//! The messages between an origin and a switch. Both are the same executable, and each request has one answer.
+//! The messages between an origin and a switch. Both sides run the same executable, and each request has exactly one
+//! answer.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -13,7 +14,8 @@ use super::subnet::Subnet;
 /// The argument that makes a process a switch.
 pub(super) const SWITCH: &str = "--peer-switch=1";
 
-/// The first message. Answered with `Option<(bool, String)>`: whether an error is a refusal, and its text.
+/// The first message to a switch. The answer is an `Option<(bool, String)>`: `None` on success, or else whether the
+/// system refused to support a network, and the error text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Setup {
     pub(super) id: u32,
@@ -23,41 +25,42 @@ pub(super) struct Setup {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Creates the hosts up to `highest`. Answered with `Result<Vec<String>, String>`, the namespaces of `host`.
+    /// Creates all hosts up to `highest`. The answer is a `Result<Vec<String>, String>` with the namespaces of `host`.
     Namespaces { host: u8, highest: u8 },
-    /// Answered with `Result<(), i32>` and, after a success, with a socket of these arguments of `socket(2)`.
+    /// Creates a socket on `host` by calling `socket(2)` with `arguments`. The answer is a `Result<(), i32>`, followed
+    /// on success by the socket.
     Socket { host: u8, arguments: [i32; 3] },
-    /// Answered with the number of the rule.
+    /// Adds a fault rule. The answer is the number assigned to the rule.
     Inject(Rule),
-    /// Answered with [`Hits`] of those rules that were still in force.
+    /// Removes the rules with these numbers. The answer is the [`Hits`] of the rules that were still active.
     Heal(Vec<u64>),
-    /// Answered with the number of connections.
+    /// Resets the connections that match the rule. The answer is the number of connections that were reset.
     Reset(Rule),
-    /// Answered with [`Traffic`].
+    /// Requests the frame counters. The answer is a [`Traffic`].
     Traffic,
-    /// Answered with the bytes of a pcapng file.
+    /// Requests the packet capture. The answer is the content of a pcapng file.
     Capture,
 }
 
-/// How many frames each rule has met, by its number.
+/// The number of frames that each rule has matched, keyed by rule number.
 pub(super) type Hits = BTreeMap<u64, u64>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Traffic {
-    /// By the sending and the receiving host.
+    /// The frame counts, keyed by sending host and receiving host.
     pub(super) pairs: BTreeMap<(u8, u8), Counts>,
-    /// The frames of each host that were lost before the switch could read them.
+    /// For each host, the number of frames that were lost before the switch could read them.
     pub(super) unread: BTreeMap<u8, u64>,
     pub(super) hits: Hits,
 }
 
-/// Numbers of frames.
+/// The frame counts for one direction between two hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Counts {
     pub(super) passed: u64,
-    /// By a fault.
+    /// Frames that an injected fault dropped.
     pub(super) dropped: u64,
-    /// For lack of room.
+    /// Frames that were lost because a buffer was full.
     pub(super) overload: u64,
 }
 

@@ -1,4 +1,4 @@
-//! A network fault as data: which frames it meets, and what it does to them.
+//! A network fault as data: which frames it matches, and what it does to them.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,19 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::util::timeouts;
 
-/// The longest delay and jitter. A cut does more.
+/// The maximum delay and jitter. For a longer outage, a test should use a cut.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
-/// Host numbers.
+/// A set of hosts, identified by their host numbers.
 pub(crate) type Hosts = BTreeSet<u8>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Rule {
-    /// It meets the frames from one side to another one.
+    /// Groups of hosts. The rule matches frames sent from one group to a different group.
     pub(crate) sides: Vec<Hosts>,
-    /// Only those from an earlier side to a later one.
+    /// Match only frames sent from an earlier entry of `sides` to a later one.
     pub(crate) is_one_way: bool,
-    /// Only those from or to this port.
+    /// Match only frames with this source or destination port.
     pub(crate) port: Option<u16>,
     pub(crate) effect: Effect,
 }
@@ -35,7 +35,8 @@ impl Rule {
             && (0..self.sides.len()).any(|side| self.sides[side].contains(&from) && leads_there(side))
     }
 
-    /// Whether it needs frames of the usual size from this host. One frame of 64 KiB would count as one loss.
+    /// Whether this rule needs `host` to send frames of normal size. Otherwise a whole 64 KiB frame would count as a
+    /// single lost packet.
     pub(super) fn needs_small_frames(&self, host: u8) -> bool {
         let Effect { loss, duplicate, reorder, rate, .. } = self.effect;
         (loss.or(duplicate).or(reorder).is_some() || rate.is_some()) && self.sides.iter().any(|it| it.contains(&host))
@@ -50,7 +51,7 @@ pub(crate) struct Effect {
     pub(crate) loss: Option<f64>,
     pub(crate) duplicate: Option<f64>,
     pub(crate) reorder: Option<f64>,
-    /// In bytes per second.
+    /// The bandwidth limit, in bytes per second.
     pub(crate) rate: Option<u64>,
 }
 
@@ -59,7 +60,7 @@ impl Effect {
         Self { is_cut: true, ..Self::default() }
     }
 
-    /// Both effects. Where both set a property, the `newer` one counts.
+    /// Combines two effects. If both set the same property, the value in `newer` wins.
     pub(super) fn and(self, newer: Self) -> Self {
         Self {
             is_cut: self.is_cut || newer.is_cut,
@@ -81,7 +82,7 @@ impl Effect {
         all.into_iter().filter_map(|(name, share)| Some((name, share?)))
     }
 
-    /// Why it is invalid, if it is.
+    /// Returns the reason why this effect is invalid, or `None` if it is valid.
     pub(crate) fn problem(&self) -> Option<String> {
         if let Some((name, share)) = self.shares().find(|(_, share)| !(0.0..=1.0).contains(share)) {
             return Some(format!("`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"));

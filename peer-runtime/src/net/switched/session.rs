@@ -1,4 +1,5 @@
-//! What one scope does in a network: its endpoints, faults and forwarded ports. They end with the scope.
+//! One scope's use of a network: its endpoints, faults and forwarded ports. All of these are released when the scope
+//! ends.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,19 +22,19 @@ use crate::util::mutex::Mutex;
 #[derive(Debug)]
 pub(crate) struct Session {
     network: Arc<Network>,
-    /// Otherwise a group around the scope owns the network.
+    /// Whether this scope owns the network. If false, an enclosing group owns it.
     is_owner: bool,
     state: Mutex<State>,
-    /// The labels of the nodes of its scope, by host number.
+    /// The labels of this scope's nodes, keyed by host number.
     labels: Mutex<BTreeMap<u8, Arc<str>>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     hosts: Hosts,
-    /// The faults in force, by the numbers of their rules.
+    /// The active faults, keyed by rule number.
     faults: BTreeMap<u64, (String, FaultBand)>,
-    /// The faults that ended without meeting a frame.
+    /// The descriptions of the faults that ended without matching any frame.
     idle: Vec<String>,
     forwards: Vec<AbortHandle>,
     /// Set when the scope begins to end.
@@ -45,7 +46,7 @@ impl Session {
         Arc::new(Self { network, is_owner: true, state: Mutex::default(), labels: Mutex::default() })
     }
 
-    /// The session of a scope inside this one.
+    /// Creates a session on the same network for a nested scope.
     pub(super) fn inner(&self) -> Arc<Self> {
         Arc::new(Self {
             network: Arc::clone(&self.network),
@@ -72,19 +73,21 @@ impl Session {
         Ok(self.network.endpoint(host))
     }
 
-    /// Lets reports call an endpoint by the label of its first node.
+    /// Sets the label under which reports show an endpoint. If several nodes share the endpoint, the first label is
+    /// kept.
     pub(super) fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
         if endpoint.network == self.client().network {
             self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
         }
     }
 
-    /// What reports call a host: the label of its node, or else its host name.
+    /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
     pub(crate) fn shown(&self, host: u8) -> String {
         self.labels.lock().get(&host).map_or_else(|| Endpoint::name_of(host), ToString::to_string)
     }
 
-    /// Changes the switch and the state together, unless the scope has ended.
+    /// Runs `change` with the state locked, so that the switch and the state are updated together. Fails if the scope
+    /// has ended.
     async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         operation: &'static str,
@@ -102,7 +105,8 @@ impl Session {
         unblocked(run).await
     }
 
-    /// Puts a rule in force, and returns its number. `show` receives a band with `text` for the peers on `hosts`.
+    /// Activates a rule, and returns its number. `show` receives the fault's timeline band, which is labelled `text`
+    /// and covers the peers on `hosts`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,
@@ -120,12 +124,13 @@ impl Session {
         self.change(operation, inject).await
     }
 
-    /// Heals one fault of this scope, or all.
+    /// Heals the fault with this rule number, or all of this scope's faults if `number` is `None`.
     pub(crate) async fn heal(self: &Arc<Self>, number: Option<u64>) -> Result<(), Error> {
         self.change("heal", move |network, state| state.heal(network, number)).await
     }
 
-    /// Resets connections. Returns their number, and a band that has ended.
+    /// Resets the connections that match `rule`. Returns how many were reset, and an already ended band for the
+    /// timeline.
     pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
         let reset = move |network: &Network, state: &mut State| {
             let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));
@@ -147,7 +152,7 @@ impl Session {
         self.change("forward", forward).await
     }
 
-    /// Blocks until the switch has answered.
+    /// Builds the network's part of the test report. Blocks until the switch answers.
     pub(super) fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
         let state = self.state.lock();
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
@@ -169,7 +174,7 @@ impl Session {
             state.is_closed = true;
             state.heal(network, None)
         };
-        // The loss of the switch is reported by itself.
+        // Ignore the error, because a lost switch is reported separately.
         let _ = self.change("heal", close).await;
     }
 

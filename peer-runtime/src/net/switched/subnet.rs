@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::options::Endpoint;
 
-/// The host numbers of nodes.
+/// The range of host numbers that nodes can have.
 pub(crate) const NODES: Range<u8> = 1..Endpoint::CLIENT;
 
-/// `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they hide no real host.
+/// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a real host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Subnet(pub(crate) u8);
 
@@ -30,7 +30,7 @@ impl Subnet {
         (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
     }
 
-    /// Whether every host receives a frame to this address.
+    /// Whether this is a broadcast or multicast address, whose frames go to every host.
     pub(super) fn is_for_all(self, ip: Ipv4Addr) -> bool {
         ip.is_multicast() || ip.is_broadcast() || ip == self.ip(u8::MAX)
     }

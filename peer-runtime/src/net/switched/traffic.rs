@@ -1,4 +1,4 @@
-//! The texts about the traffic of a network.
+//! Formats a network's traffic statistics for reports.
 
 use std::collections::HashSet;
 use std::fmt::Display;
@@ -6,15 +6,16 @@ use std::fmt::Display;
 use super::protocol::{Counts, Setup, Traffic};
 use crate::diag::caveat::Doubt;
 
-/// The file of the bundle with all pairs.
+/// The name of the bundle file that lists the traffic of all host pairs.
 pub(super) const FILE: &str = "network.txt";
-/// How many pairs a report lists: all of five nodes and their test.
+/// The maximum number of host pairs in a report. It is enough for all pairs among five nodes and the test.
 const PAIRS: usize = 30;
 
-/// Says what a table calls a host.
+/// A function that returns the display name of a host.
 type Shown<'a> = &'a dyn Fn(u8) -> String;
 
-/// `idle` are the faults that met no frame.
+/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the faults that matched
+/// no frame.
 pub(super) fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
     let mut seen = HashSet::new();
     let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
@@ -31,7 +32,7 @@ pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_o
     format!("frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}", table(traffic, PAIRS, shown).trim_end())
 }
 
-/// A table of at `most` so many pairs. Those that have lost frames have precedence.
+/// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are preferred.
 pub(super) fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
     let hosts = traffic.pairs.keys().flat_map(|(from, to)| [from, to]).chain(traffic.unread.keys());
     let width = hosts.map(|host| shown(*host).chars().count()).fold(5, usize::max);

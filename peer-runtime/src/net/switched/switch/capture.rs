@@ -1,4 +1,4 @@
-//! The newest packets of a network, as a pcapng file.
+//! Keeps the most recent packets of a network, and exports them as a pcapng file.
 
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};
@@ -19,7 +19,7 @@ const COMMENT_OPTION: u32 = 1;
 pub(super) struct Capture(VecDeque<Record>);
 
 struct Record {
-    /// Since 1970.
+    /// The capture time, as a duration since the Unix epoch.
     at: Duration,
     length: usize,
     start: Vec<u8>,
@@ -36,7 +36,7 @@ impl Capture {
     }
 
     pub(super) fn file(&self) -> Vec<u8> {
-        // Version 1.0, of unknown length.
+        // The section header declares format version 1.0 and an unknown section length.
         let mut file = block(SECTION_BLOCK, &words(&[BYTE_ORDER_MAGIC, 1, u32::MAX, u32::MAX], &[]));
         file.extend(block(INTERFACE_BLOCK, &words(&[LINKTYPE_RAW, BYTES as u32], &[])));
         for Record { at, length, start, comment } in &self.0 {
@@ -52,7 +52,7 @@ impl Capture {
     }
 }
 
-/// The numbers and the bytes, padded to 32 bits.
+/// Encodes `numbers` as little-endian words, appends `bytes`, and pads the result to a multiple of 32 bits.
 fn words(numbers: &[u32], bytes: &[u8]) -> Vec<u8> {
     let mut all: Vec<u8> = numbers.iter().flat_map(|number| number.to_le_bytes()).collect();
     all.extend_from_slice(bytes);

@@ -1,4 +1,4 @@
-//! Applies the rules of a network to its frames. It does no I/O of its own, and receives the time.
+//! Applies a network's fault rules to its frames. This module does no I/O, and the caller passes in the current time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
@@ -11,12 +11,12 @@ use crate::net::switched::protocol::{Hits, Traffic};
 use crate::net::switched::rule::{Effect, Hosts, Rule};
 use crate::net::switched::subnet::Subnet;
 
-/// How much memory delayed frames may take. Further ones are lost through overload.
+/// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as overload.
 pub(super) const HELD_BYTES: usize = 32 << 20;
-/// The memory of a delayed frame, besides its bytes.
+/// The bookkeeping overhead of one delayed frame, in bytes.
 const HELD_OVERHEAD: usize = 160;
 
-/// Sends a frame to a host. Returns whether there was room for it.
+/// A callback that sends a frame to a host. It returns false if the host's buffer had no room for the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
 /// The sending and the receiving host.
 type Pair = (u8, u8);
@@ -25,13 +25,13 @@ pub(crate) struct Forwarder {
     subnet: Subnet,
     seed: u64,
     pub(crate) hosts: Hosts,
-    /// By their numbers, each with the number of frames that it has met.
+    /// The active rules, keyed by rule number. Each has a count of the frames that it has matched.
     rules: BTreeMap<u64, (Rule, u64)>,
     links: BTreeMap<Pair, Link>,
-    /// Delayed frames, by their arrival and their number.
+    /// The delayed frames, ordered by arrival time and then by serial number.
     held: BTreeMap<(Instant, u64), Held>,
     held_bytes: usize,
-    /// The latest number of a rule or a delayed frame.
+    /// The last serial number that was assigned to a rule or to a delayed frame.
     serial: u64,
     /// The sources and destinations of the connections that were reset.
     reset: BTreeSet<(SocketAddrV4, SocketAddrV4)>,
@@ -59,7 +59,7 @@ impl Forwarder {
         Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, fragments, capture }
     }
 
-    /// Takes a frame from the cable of the host `from`.
+    /// Processes a frame that the host `from` has sent.
     pub(crate) fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
         let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers)) else { return };
         let ip = *headers.destination.ip();
@@ -100,7 +100,8 @@ impl Forwarder {
         }
     }
 
-    /// What the `chosen` rules do to a frame. Counts it for them.
+    /// Returns the combined effect on a frame of the matching rules that `chosen` accepts, and increments the hit count
+    /// of each such rule.
     fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> (Effect, Queues) {
         let (mut effect, mut queues) = (Effect::default(), Queues::default());
         for (number, (rule, hits)) in &mut self.rules {
@@ -125,7 +126,7 @@ impl Forwarder {
         }
     }
 
-    /// Delivers a delayed frame, unless a later fault forbids that.
+    /// Delivers a delayed frame, unless the link was cut or the connection was reset in the meantime.
     fn arrive(&mut self, Held { pair, headers, frame, .. }: Held, transmit: Transmit<'_>) {
         self.held_bytes -= frame.len() + HELD_OVERHEAD;
         if self.effect(pair, &headers, |effect| effect.is_cut).0.is_cut {
@@ -156,14 +157,14 @@ impl Forwarder {
         self.links.entry(pair).or_insert_with(|| Link::new(self.seed, pair))
     }
 
-    /// Returns the number of the rule.
+    /// Activates a rule, and returns its number.
     pub(crate) fn inject(&mut self, rule: Rule) -> u64 {
         self.serial += 1;
         self.rules.insert(self.serial, (rule, 0));
         self.serial
     }
 
-    /// Removes rules, and schedules the frames that they were delaying under the remaining ones.
+    /// Removes rules. Frames that those rules were delaying are rescheduled according to the remaining rules.
     pub(super) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
         let healed: Vec<_> = numbers.iter().filter_map(|number| self.rules.remove_entry(number)).collect();
         let delays = |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
@@ -184,8 +185,9 @@ impl Forwarder {
         healed.into_iter().map(|(number, (_, hits))| (number, hits)).collect()
     }
 
-    /// Resets the end `local` of a connection. A RST needs the exact sequence number, so this sends a SYN: the host
-    /// answers with that number (RFC 5961), and [`rejects`](Self::rejects) does the rest.
+    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends a
+    /// SYN. The host answers with the number that it expects (RFC 5961), and [`rejects`](Self::rejects) then sends the
+    /// RST.
     pub(crate) fn reset(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4, transmit: Transmit<'_>) {
         self.reset.insert((local, remote));
         self.forge(host, &frame::segment(remote, local, None), transmit);
@@ -196,7 +198,7 @@ impl Forwarder {
         let Headers { source, destination, tcp, .. } = *headers;
         match tcp {
             Some(Tcp::Open) => {
-                // A new connection uses the same ports.
+                // A new connection is reusing these ports, so stop treating them as reset.
                 self.reset.remove(&(source, destination));
                 self.reset.remove(&(destination, source));
                 false
@@ -210,7 +212,7 @@ impl Forwarder {
     }
 
     fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
-        // If it is lost, the next segment of the connection gets a RST.
+        // Losing this frame is harmless, because the connection's next segment is answered with a RST.
         transmit(to, frame);
         self.capture.add(&frame[PACKET..], Some("injected: reset"));
     }

@@ -1,15 +1,16 @@
-//! Reads and builds the frames on a cable: a `virtio_net_hdr`, an Ethernet header, and an IPv4 packet.
+//! Parses and builds the frames exchanged between a host and the switch. Each consists of a `virtio_net_hdr`, an
+//! Ethernet header, and an IPv4 packet.
 
 use std::collections::VecDeque;
 use std::net::SocketAddrV4;
 
 use etherparse::{Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice};
 
-/// The Ethernet address of every host. The switch forwards by IP address, so hosts need no ARP. The kernel has one small
-/// ARP table for all namespaces, which 33 connected nodes would fill.
+/// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not need ARP. This matters
+/// because all namespaces share one small kernel ARP table, which 33 connected nodes would fill.
 pub(super) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
 const VIRTIO_HEADER: usize = 10;
-/// Where the IP packet begins.
+/// The offset of the IP packet within a frame.
 pub(super) const PACKET: usize = VIRTIO_HEADER + Ethernet2Header::LEN;
 pub(super) const LONGEST: usize = PACKET + u16::MAX as usize;
 
@@ -19,7 +20,7 @@ pub(crate) struct Headers {
     pub(crate) source: SocketAddrV4,
     pub(crate) destination: SocketAddrV4,
     pub(super) tcp: Option<Tcp>,
-    /// For a fragment, the number of its datagram.
+    /// The IP identification of the datagram, if this frame is a fragment.
     datagram: Option<u16>,
 }
 
@@ -27,7 +28,7 @@ pub(crate) struct Headers {
 pub(super) enum Tcp {
     Open,
     Reset,
-    /// Any other segment, with the sequence number that its sender expects next.
+    /// A segment that neither opens nor resets a connection. Holds the sequence number that the sender expects next.
     Acknowledge(u32),
 }
 
@@ -63,7 +64,8 @@ impl Headers {
     }
 }
 
-/// The headers of the latest first fragments. Only those have the ports of a datagram.
+/// The headers of recent first fragments. Only the first fragment of a datagram contains the ports, so later fragments
+/// look them up here.
 #[derive(Default)]
 pub(super) struct Fragments(VecDeque<Headers>);
 
@@ -84,7 +86,7 @@ impl Fragments {
     }
 }
 
-/// A TCP segment without data: a RST with this sequence number, or else a SYN.
+/// Builds a TCP segment without data. It is a RST with the sequence number in `reset`, or a SYN if `reset` is `None`.
 pub(crate) fn segment(from: SocketAddrV4, to: SocketAddrV4, reset: Option<u32>) -> Vec<u8> {
     let ip = PacketBuilder::ethernet2(MAC, MAC).ipv4(from.ip().octets(), to.ip().octets(), 64);
     let tcp = ip.tcp(from.port(), to.port(), reset.unwrap_or_default(), 0);

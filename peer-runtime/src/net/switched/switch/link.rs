@@ -1,4 +1,4 @@
-//! One direction between two hosts: decides whether and when a frame arrives.
+//! A one-way link between two hosts. It decides whether and when each frame arrives.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,12 +11,13 @@ use crate::net::switched::rule::Effect;
 
 /// How long a reordered frame is held, so that later ones overtake it.
 const REORDERED: Duration = Duration::from_millis(10);
-/// A link with a rate drops a frame that would wait longer than this, and behind more than [`BUFFER_BYTES`].
+/// A rate-limited link drops a frame if the frame would queue for longer than this and more than [`BUFFER_BYTES`] are
+/// queued ahead of it.
 const BUFFER_TIME: Duration = Duration::from_millis(200);
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// The numbers of the rules that have set these properties for a frame. Frames under other rules, such as those of
-/// another port, do not wait behind it.
+/// Identifies the queues that a frame waits in, by the numbers of the rules that set its rate, delay and jitter. Frames
+/// that match other rules, such as a rule for another port, use separate queues and do not wait behind it.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Queues {
     rate: u64,
@@ -25,7 +26,7 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    /// Adds a newer rule.
+    /// Adds the newer rule `number`, which takes over each property that it sets.
     pub(super) fn and(self, number: u64, newer: &Effect) -> Self {
         Self {
             rate: newer.rate.map_or(self.rate, |_| number),
@@ -37,11 +38,12 @@ impl Queues {
 
 pub(super) struct Link {
     pub(super) counts: Counts,
-    /// Each link has its own, so that the traffic of other links does not change its choices.
+    /// Each link has its own random generator, so that traffic on other links does not affect its decisions.
     random: Xoshiro256PlusPlus,
-    /// Until when earlier frames use up the rate of a rule.
+    /// For each rate-limiting rule, the time at which the frames already queued finish sending.
     busy_until: BTreeMap<u64, Instant>,
-    /// When the previous frame with this delay and jitter arrives. Jitter keeps the order.
+    /// The arrival time of the previous frame, for each pair of delay rule and jitter rule. It keeps jitter from
+    /// reordering frames.
     last_arrival: BTreeMap<(u64, u64), Instant>,
 }
 
@@ -56,7 +58,7 @@ impl Link {
         if effect.is_cut || self.happens(effect.loss) { 0 } else { 1 + usize::from(self.happens(effect.duplicate)) }
     }
 
-    /// When a packet of so many bytes arrives; `None` if it exceeds the rate.
+    /// Returns the arrival time of a packet of `bytes` bytes, or `None` if the rate limit drops the packet.
     pub(super) fn arrival(&mut self, effect: &Effect, queues: Queues, bytes: usize, now: Instant) -> Option<Instant> {
         let mut at = now;
         if let Some(rate) = effect.rate {
@@ -81,7 +83,7 @@ impl Link {
         Some(if self.happens(effect.reorder) { at + REORDERED } else { at })
     }
 
-    /// Forgets the frames that it was holding back.
+    /// Resets the link's queues, so that earlier frames no longer delay new frames.
     pub(super) fn clear(&mut self) {
         self.busy_until.clear();
         self.last_arrival.clear();

@@ -1,4 +1,4 @@
-//! The loop of a switch: it reads the cables, and answers its origin.
+//! The main loop of a switch. It reads frames from the hosts, and answers requests from its origin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -19,16 +19,17 @@ use crate::os::{self, network::Fabric};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
-/// More frames than a cable holds.
+/// A number of frames that exceeds what one host can have queued, so reading this many drains the queue.
 const BACKLOG: usize = 16_384;
-/// The longest wait for a delayed frame. The kernel may extend a wait by a thousandth.
+/// The maximum time-out for one wait for a delayed frame. Waits are kept short because the kernel may extend each by
+/// 0.1 %.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 
 /// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
     if args.len() == 2 && args[1] == SWITCH {
         if let Err(error) = serve() {
-            // Fails if the origin has ended.
+            // Writing fails if the origin has exited.
             let _ = write!(io::stderr(), "{error}");
         }
         os::exit_now(1);
@@ -53,9 +54,10 @@ struct Switch {
     fabric: Fabric,
     forwarder: Forwarder,
     with_small_frames: Hosts,
-    /// The hosts that have sent a batch of UDP datagrams, which an older kernel cannot pass to a packet socket.
+    /// The hosts that have sent a batch of UDP datagrams that the switch could not read. Older kernels cannot pass such
+    /// a batch to a packet socket.
     with_unreadable_batches: Hosts,
-    /// The frames of each host that were lost before they were read.
+    /// For each host, the number of frames that were lost before the switch read them.
     unread: BTreeMap<u8, u64>,
     buffer: Vec<u8>,
 }
@@ -84,7 +86,8 @@ impl Switch {
         self.size_frames()
     }
 
-    /// Waits for frames, for a delayed frame or for the origin. Returns whether the origin has a request.
+    /// Waits until a frame arrives, a delayed frame is due, or the origin sends a request, and forwards the frames.
+    /// Returns whether the origin has sent a request.
     fn forward_until_event(&mut self, origin: &UnixStream) -> io::Result<bool> {
         let hosts = &self.forwarder.hosts;
         let cables = hosts.iter().map(|host| PollFd::from_borrowed_fd(self.fabric.cable(*host), PollFlags::IN));
@@ -117,7 +120,8 @@ impl Switch {
         }
     }
 
-    /// Reads all frames that were sent until now, so that the rules of their time apply to them.
+    /// Processes all frames that were sent so far, so that they are handled under the rules that were active when they
+    /// were sent.
     fn catch_up(&mut self) {
         self.forwarder.hosts.clone().into_iter().for_each(|host| self.read(host, BACKLOG));
     }
@@ -162,7 +166,7 @@ impl Switch {
         Ok(())
     }
 
-    /// Resets the connections that the rule meets, and returns their number.
+    /// Resets the connections that match the rule, and returns how many there were.
     fn reset(&mut self, rule: &Rule) -> io::Result<usize> {
         let mut connections = BTreeSet::new();
         for host in &rule.sides.iter().flatten().copied().collect::<Hosts>() & &self.forwarder.hosts {
