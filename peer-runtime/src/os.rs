@@ -1,7 +1,7 @@
 //! The operating-system boundary: the only unsafe code, and the only code that uses more than POSIX.
 //!
-//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one. Both build on `unix`,
-//! `processes` and `image`. The last two have the only files for macOS.
+//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of them. Both build on
+//! the modules `unix`, `processes` and `image`. Only `processes` and `image` contain macOS-specific files.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 mod image;

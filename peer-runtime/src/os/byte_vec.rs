@@ -1,4 +1,4 @@
-//! Recognises a `Vec<u8>` in serde's generic code, so that a format can copy it at once.
+//! Recognises a `Vec<u8>` in serde's generic code, so that a data format can copy all its bytes in one step.
 //!
 //! Serde visits each byte, which takes tens of nanoseconds without optimization. `Any` cannot make these casts,
 //! since serde's type parameters are not `'static`.
@@ -8,28 +8,31 @@ use std::ptr;
 
 use serde::de::{Error, Visitor};
 
-/// The bytes of what a serializer's `collect_seq` receives, if that is a `&Vec<u8>` or a `&[u8]`.
+/// Returns the bytes of `items`, the argument of a serializer's `collect_seq`, if it is a `&Vec<u8>` or a `&[u8]`.
 pub(crate) fn bytes<I>(items: &I) -> Option<&[u8]> {
     let (id, items) = (typeid::of::<I>(), ptr::from_ref(items));
     if id == TypeId::of::<&Vec<u8>>() {
         // SAFETY: `I` is this type, up to the lifetime of the reference, which outlives the borrow of `items`.
         Some(unsafe { *items.cast::<&Vec<u8>>() })
     } else if id == TypeId::of::<&[u8]>() {
-        // SAFETY: as above.
+        // SAFETY: `I` is `&[u8]`, up to the lifetime of the reference, which outlives the borrow of `items`.
         Some(unsafe { *items.cast::<&[u8]>() })
     } else {
         None
     }
 }
 
-/// Whether `V` is serde's own visitor for a `Vec<u8>`. Another visitor may make its `Vec<u8>` of other items. The type is
-/// private, so its name decides: if serde renames it, only speed is lost.
+/// Whether `V` is serde's own visitor for `Vec<u8>`. Checking the output type is not enough, since another visitor may
+/// build its `Vec<u8>` from other items.
+///
+/// Serde's visitor type is private, so this compares the type name. If serde renames the type, only the fast path is
+/// lost.
 pub(crate) fn is_visitor<V>() -> bool {
     let name = std::any::type_name::<V>();
     name.ends_with("::VecVisitor<u8>") && (name.starts_with("serde_core::") || name.starts_with("serde::"))
 }
 
-/// What a visitor returns for `bytes`, if [`is_visitor`] holds for it.
+/// Builds the value that visitor `V` would return for `bytes`. [`is_visitor`] must be true for `V`.
 pub(crate) fn visit<'de, V: Visitor<'de>, E: Error>(bytes: &[u8]) -> Result<V::Value, E> {
     let mut value: Option<V::Value> = None;
     if typeid::of::<V::Value>() == TypeId::of::<Vec<u8>>() {
@@ -46,7 +49,7 @@ mod tests {
 
     use super::*;
 
-    /// Has bytes for the visitor of a `Vec<u8>`, and nothing for others.
+    /// A deserializer that yields bytes to the `Vec<u8>` visitor, and an error to any other visitor.
     struct Probe;
 
     impl<'de> Deserializer<'de> for Probe {

@@ -1,4 +1,4 @@
-//! This executable, as the loader has mapped it.
+//! Inspects the running executable as the loader has mapped it into memory.
 
 #[cfg(target_os = "linux")]
 mod elf;

@@ -4,13 +4,13 @@ use std::ffi::{c_int, c_void};
 
 const NT_GNU_BUILD_ID: u32 = 3;
 
-// Every linker defines these bounds.
+// Every linker defines these symbols for the start and the end of the constructor table.
 unsafe extern "C" {
     static __init_array_start: usize;
     static __init_array_end: usize;
 }
 
-/// The addresses of the executable's constructors, in their order. The constructors of libraries run earlier.
+/// Returns the addresses of the executable's constructors, in execution order. Library constructors run before them.
 pub(crate) fn constructors() -> Vec<usize> {
     let (start, end) = (&raw const __init_array_start, &raw const __init_array_end);
     // SAFETY: between its bounds, the table holds one word for each constructor.
@@ -18,7 +18,7 @@ pub(crate) fn constructors() -> Vec<usize> {
     table.filter(|word| ![0, usize::MAX].contains(word)).collect()
 }
 
-/// The content of the note section that the linker wrote into the running executable.
+/// Returns the build id that the linker wrote into a note section of the running executable.
 pub(crate) fn linker_id() -> Option<Vec<u8>> {
     let mut found: Option<Vec<u8>> = None;
     // SAFETY: the callback gets the pointer to `found`, which outlives the call, and is called on
@@ -27,7 +27,8 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     found
 }
 
-/// Reads the notes of the first object, the executable, and stops there.
+/// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable, and ends the
+/// iteration.
 unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
     // executable; `found` is what `linker_id` passed. A note's size is checked against its segment.

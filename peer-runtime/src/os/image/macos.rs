@@ -3,7 +3,7 @@
 use std::ffi::{CStr, c_char, c_ulong};
 use std::slice;
 
-/// The size of `mach_header_64` and the index of its `sizeofcmds`, in words of 4 bytes.
+/// The size of `mach_header_64`, in 4-byte words. The next constant is the word index of its `sizeofcmds` field.
 const HEADER: usize = 8;
 const SIZE_OF_COMMANDS: usize = 5;
 const LC_UUID: u32 = 0x1b;
@@ -14,7 +14,8 @@ unsafe extern "C" {
     -> *const u8;
 }
 
-/// The addresses of the executable's constructors, in their order. A linker writes them as pointers or as offsets.
+/// Returns the addresses of the executable's constructors, in execution order. The linker stores them either as
+/// pointers or as offsets.
 pub(crate) fn constructors() -> Vec<usize> {
     let pointers =
         [c"__DATA", c"__DATA_CONST"].into_iter().flat_map(|it| section(it, c"__mod_init_func").as_chunks().0);
@@ -35,7 +36,7 @@ fn section(segment: &CStr, name: &CStr) -> &'static [u8] {
 /// The UUID that the linker wrote into the running executable.
 pub(crate) fn linker_id() -> Option<Vec<u8>> {
     let header = _NSGetMachExecuteHeader();
-    // SAFETY: the load commands follow the header, which has their size in bytes.
+    // SAFETY: the load commands follow the header, and the header gives their total size in bytes.
     let mut commands = unsafe { slice::from_raw_parts(header.add(HEADER), *header.add(SIZE_OF_COMMANDS) as usize / 4) };
     // Each command begins with its kind and its size.
     while *commands.first()? != LC_UUID {
@@ -44,7 +45,7 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     Some(commands.get(2..6)?.iter().flat_map(|word| word.to_ne_bytes()).collect())
 }
 
-/// Some functions of this executable.
+/// A set of functions of this executable, selected by name.
 #[derive(Debug)]
 pub(crate) struct Functions(&'static str);
 
@@ -54,7 +55,8 @@ impl Functions {
         Some(Self(part))
     }
 
-    /// Whether the executable is known to have such a function. dyld can only name an address.
+    /// Whether the executable is known to have a matching function. Always false here, since dyld can only map an
+    /// address to a name.
     pub(crate) fn exist(&self) -> bool {
         false
     }

@@ -19,7 +19,7 @@ unsafe extern "C" {
     static __init_array_start: usize;
 }
 
-/// Some functions of this executable.
+/// A set of functions of this executable, selected by name.
 #[derive(Debug)]
 pub(crate) struct Functions(Vec<Range<usize>>);
 
@@ -41,7 +41,7 @@ impl Functions {
         }
     }
 
-    /// Whether the executable is known to have such a function.
+    /// Whether the executable is known to have at least one matching function.
     pub(crate) fn exist(&self) -> bool {
         !self.0.is_empty()
     }
@@ -60,7 +60,8 @@ fn search(image: &[u8], part: &[u8]) -> Option<Vec<Range<usize>>> {
     }
     let (_, constructors) = sections.section_by_name(NativeEndian, b".init_array")?;
     let bias = (&raw const __init_array_start).addr().wrapping_sub(constructors.sh_addr(NativeEndian) as usize);
-    // Users build this crate without optimization, so most symbols must be rejected by two comparisons.
+    // Users build this crate without optimization, so a cheap range check must reject most symbols before the slower
+    // `contains`.
     let (first, last) = (names[0], names[names.len() - 1]);
     let mut found = Vec::new();
     for symbol in table.symbols() {
@@ -73,7 +74,7 @@ fn search(image: &[u8], part: &[u8]) -> Option<Vec<Range<usize>>> {
     Some(found)
 }
 
-/// The offsets of the names that contain `part`, in ascending order. Each name ends with a zero.
+/// Returns the string table offsets of the names that contain `part`, in ascending order. Names are NUL-terminated.
 fn starts_of_names(names: &[u8], part: &[u8]) -> Vec<usize> {
     let (mut starts, mut from) = (Vec::new(), 0);
     while let Some(at) = find(&names[from..], part).map(|at| from + at) {

@@ -1,6 +1,7 @@
 //! Spawns processes for the keeper, which has only one thread.
 //!
-//! It calls `clone` itself: `Command` with `pre_exec` forks, which takes 0.2 ms longer, a sixth of a boot.
+//! This module calls `clone` directly. `Command` with `pre_exec` would fork, which takes 0.2 ms longer, or a sixth of a
+//! node's boot time.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::io;
@@ -16,20 +17,20 @@ use crate::os::unix::{SpawnPlan, Step};
 /// The size of the child's stack until it executes its program. Until then it only makes system calls.
 const STACK: usize = 64 << 10;
 
-/// The descriptors below this one are the standard ones.
+/// The lowest descriptor number after standard input, output and error.
 const FIRST: RawFd = 3;
 
 /// The error of a spawn: the step that failed, and the kernel's error.
 pub(crate) type Problem = (Step, io::Error);
 
-/// The memory of this process that the child reads and writes until it executes its program.
+/// The data that parent and child share. The child reads and writes it until it executes its program.
 struct Shared<'a> {
     plan: &'a SpawnPlan<'a>,
     args: Vec<*const c_char>,
     env: Vec<*const c_char>,
     joining: Option<Joining>,
     parent: libc::pid_t,
-    /// The highest open descriptor if the kernel cannot close them all at once, and 0 if it can.
+    /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at once.
     highest: RawFd,
     interception: Option<Interception>,
     problem: Option<(Step, c_int)>,
@@ -43,7 +44,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
         args: pointers(plan.args),
         env: pointers(plan.env),
         joining: Joining::open(plan.namespaces, plan.directory).map_err(|error| (Step::Network, error))?,
-        // SAFETY: it always succeeds.
+        // SAFETY: `getpid` always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
         interception: plan.intercept.map(Interception::prepare).transpose().map_err(|error| (Step::Fork, error))?,
@@ -51,8 +52,9 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
     };
     let mut stack = vec![0_u128; STACK / size_of::<u128>()];
     let top = stack.as_mut_ptr_range().end;
-    // SAFETY: the child runs on `stack`, in this memory, while this thread, the only one, waits until it has executed
-    // or ended. `child` calls nothing but the kernel. All signals are blocked, so no handler runs in the child.
+    // SAFETY: the child runs on `stack` and shares this address space. This thread, the only one, is suspended until
+    // the child has called `execve` or exited. `child` makes only system calls. All signals are blocked, so no handler
+    // runs in the child.
     let pid = unsafe {
         libc::clone(
             child,
@@ -64,12 +66,12 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
     if pid < 0 {
         return Err((Step::Fork, io::Error::last_os_error()));
     }
-    // SAFETY: `shared` is alive, and the child no longer uses it. A volatile read, since the compiler did not see the
-    // child's writes.
+    // SAFETY: `shared` is alive, and the child no longer uses it. The read is volatile because the compiler does not
+    // know about the child's writes.
     match unsafe { ptr::read_volatile(&raw const shared.problem) } {
         None => Ok(pid.unsigned_abs()),
         Some((step, errno)) => {
-            // SAFETY: a child of this process that has ended; nothing else waits for it.
+            // SAFETY: `pid` is a child of this process that has exited, and nothing else waits for it.
             unsafe { libc::waitpid(pid, ptr::null_mut(), 0) };
             Err((step, io::Error::from_raw_os_error(errno)))
         }
@@ -80,7 +82,7 @@ extern "C" fn child(shared: *mut c_void) -> c_int {
     // SAFETY: `spawn` passes a `Shared`, and waits until the child has executed or ended.
     let shared = unsafe { &mut *shared.cast::<Shared<'_>>() };
     shared.problem = prepare_and_execute(shared).err();
-    // SAFETY: `_exit` takes any status, and runs nothing of the parent's.
+    // SAFETY: `_exit` accepts any status, and runs none of the parent's exit handlers.
     unsafe { libc::_exit(127) }
 }
 
@@ -89,7 +91,8 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
     let plan = shared.plan;
     let is_in_directory =
         shared.joining.as_ref().map_or(Ok(false), Joining::join).map_err(|errno| (Step::Network, errno))?;
-    // SAFETY: system calls, with descriptors and memory of the waiting parent. Each result that can matter is checked.
+    // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps valid. Every result that
+    // can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
@@ -97,7 +100,7 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
             // The parent ended before the `prctl`.
             libc::_exit(127);
         }
-        // With a session of its own, descendants of one peer cannot join a group of another.
+        // Each peer gets its own session, so that its descendants cannot join a process group of another peer.
         if libc::setsid() < 0 {
             return Err((Step::Fork, errno()));
         }
@@ -131,7 +134,7 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
             libc::execve(CStr::as_ptr(program), shared.args.as_ptr(), shared.env.as_ptr());
             match errno() {
                 libc::ENOENT | libc::ENOTDIR => {}
-                // A later directory of the path may contain one that can be executed.
+                // A later directory in the search path may still contain an executable file of this name.
                 libc::EACCES => refused = libc::EACCES,
                 other => return Err((Step::Execute, other)),
             }
@@ -140,14 +143,14 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
     }
 }
 
-/// Closes the child's copies of the parent's descriptors, such as those that hold names.
+/// Closes the child's copies of the parent's descriptors, such as the sockets that reserve node names.
 ///
-/// They are closed on execution as well, but only after the kernel has resumed the parent.
+/// Close-on-exec would close them too, but only after the kernel has resumed the parent.
 ///
 /// # Safety
 /// Nothing in this process may own the descriptors.
 unsafe fn close_all_but_standard(highest: RawFd) {
-    // SAFETY: as the caller promises; `close` takes any number.
+    // SAFETY: the caller guarantees that nothing owns the descriptors, and `close` accepts any number.
     unsafe {
         if highest == 0 {
             libc::syscall(libc::SYS_close_range, FIRST, u32::MAX, 0);
@@ -161,7 +164,7 @@ unsafe fn close_all_but_standard(highest: RawFd) {
 /// Whether `close_range` works. An old kernel lacks it, and a seccomp filter may refuse it.
 fn closes_ranges() -> bool {
     static CLOSES: OnceLock<bool> = OnceLock::new();
-    // SAFETY: there is no descriptor of that number.
+    // SAFETY: no descriptor has the number `u32::MAX`, so the call closes nothing.
     *CLOSES.get_or_init(|| unsafe { libc::syscall(libc::SYS_close_range, u32::MAX, u32::MAX, 0) == 0 })
 }
 

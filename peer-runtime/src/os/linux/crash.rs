@@ -1,10 +1,12 @@
-//! The last words of a node that crashes.
+//! The signal handler that lets the origin inspect a crashing node.
 //!
-//! It writes where it is, and waits until its origin has copied its stack. Then it dies as usual. If the server has
-//! closed the descriptor for that, it dies at once: the origin gets the exit status from the keeper in any case.
+//! The handler writes the registers of the crashing thread to the console, and waits until the origin has copied the
+//! stack. Then the node dies as usual. If the server has closed the console descriptor, the node dies at once. The
+//! origin gets the exit status from the keeper in either case.
 //!
-//! In a node that has no `main`, this also reports stack overflows. The standard library installs its own handler when it
-//! calls `main`. A node that serves before `main` would die of SIGSEGV without a message.
+//! In a node that has no `main`, this handler also reports stack overflows. The standard library installs its own
+//! handler only when it calls `main`, so a node that serves before `main` would otherwise die of SIGSEGV without a
+//! message.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
@@ -16,13 +18,14 @@ use std::time::Duration;
 use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::util::timeouts::LOOK_AT_CRASH;
 
-/// In a node that crashes: until it announces that again.
+/// How long a crashing node waits for its origin before it repeats the crash notice.
 const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
 
-/// The size of the handler's stack, in addition to what the kernel stores there. The handler calls only `write` and the
-/// like.
+/// The size of the signal handler's stack, not counting the signal frame that the kernel stores there. The handler
+/// calls only simple functions such as `write`.
 const HANDLER_STACK: usize = 16 << 10;
-/// How far below the lowest mapped address a large frame may reach.
+/// A fault within this distance of the stack's lowest address counts as a stack overflow, since a large frame may reach
+/// that far below the stack.
 const GUARD: usize = 64 << 10;
 
 thread_local! {
@@ -33,22 +36,24 @@ thread_local! {
 
 static INSTALLED: AtomicBool = AtomicBool::new(false);
 
-/// Signals by which a process ends itself.
+/// The signals that a process raises itself when it crashes.
 pub(crate) const CRASH_SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
 
-/// The exit status of a process whose main panicked. Its output says where.
+/// The exit status of a process whose `main` panicked. The panic message already gives the source location.
 const PANICKED: c_int = 101;
 
-/// The action for each of these signals before this handler was installed.
+/// The action that each crash signal had before this module installed its handler.
 static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] = [const { OnceLock::new() }; CRASH_SIGNALS.len()];
 
-/// The process at which the origin looks when it crashes: this one, and no child that it forks.
+/// The pid of the process whose crashes are announced to the origin. The pid tells this process apart from its forked
+/// children, which must not announce crashes.
 static WATCHED: AtomicI32 = AtomicI32::new(0);
-/// A copy of the console, which a redirection of standard error does not affect, and its inode.
+/// A duplicate of the console descriptor, and its inode number. Redirecting standard error does not affect the
+/// duplicate.
 static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
-/// 1 when the origin has copied the stack.
+/// Set to 1 once the origin has copied the stack of the crashing thread.
 static IS_SEEN: AtomicU32 = AtomicU32::new(0);
-/// The value of [`WATCHED`] while a thread waits for that.
+/// The value of [`WATCHED`] while a crashing thread waits for the origin to copy its stack.
 const ANNOUNCED: i32 = -1;
 
 /// Installs the handler for the first `count` signals.
@@ -75,21 +80,22 @@ pub(super) fn handle_stack_overflow() {
     install(2);
 }
 
-/// Handles every signal that is a crash.
+/// Installs the handler for all crash signals.
 pub(crate) fn catch_crashes() {
     install(CRASH_SIGNALS.len());
 }
 
-/// The stack of the handler on one thread, disabled when the thread ends.
+/// One thread's alternate stack for the signal handler. It is disabled when the thread ends.
 ///
-/// It comes from the C library: the program's allocator may use a thread that the standard library has not yet set up.
+/// The memory comes from `malloc`, because the program's allocator may use thread state that the standard library has
+/// not yet set up.
 struct HandlerStack(*mut c_void, usize);
 
 impl Drop for HandlerStack {
     fn drop(&mut self) {
         STACK_LOW.set(0);
         let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.1 };
-        // SAFETY: this disables the stack before it is freed, and `malloc` has returned it.
+        // SAFETY: the stack is disabled before it is freed, and the pointer came from `malloc`.
         unsafe {
             libc::sigaltstack(&raw const none, std::ptr::null_mut());
             libc::free(self.0);
@@ -150,13 +156,14 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
             libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
         }
         if (*info).si_code <= 0 {
-            // `abort` or another process sent the signal, so no fault occurs again: raises the signal instead.
+            // The signal came from `abort` or from another process, so no fault will recur on return. Raise the signal
+            // again explicitly.
             libc::raise(signal);
         }
     }
 }
 
-/// The registers of the caller, whose frame must live as long as they are used.
+/// Captures the caller's registers. They are valid only as long as the caller's stack frame is live.
 #[inline(always)]
 pub(super) fn own_context() -> libc::ucontext_t {
     // SAFETY: a context is zeroed, which is valid for it, before the C library fills it.
@@ -167,14 +174,14 @@ pub(super) fn own_context() -> libc::ucontext_t {
     }
 }
 
-/// The registers at a signal.
+/// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "x86_64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
     let register = |at: c_int| context.uc_mcontext.gregs[at as usize].cast_unsigned();
     [register(libc::REG_RIP), register(libc::REG_RSP), register(libc::REG_RBP), 0]
 }
 
-/// The registers at a signal.
+/// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "aarch64")]
 pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
     [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29], context.uc_mcontext.regs[30]]
@@ -185,14 +192,16 @@ pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
     [0; 4]
 }
 
-/// Has the origin look at this process, once, before the process ends. `registers` are those at the fault.
+/// Asks the origin to inspect this process before it ends, and waits for that. Only the first crash is announced.
+/// `registers` are the registers at the fault.
 fn announce(registers: FrameRegisters) {
     let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
-    // SAFETY: takes nothing, and cannot fail.
+    // SAFETY: `getpid` has no arguments and cannot fail.
     let pid = unsafe { libc::getpid() };
     let is_first = match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
         Ok(_) => true,
-        // Another thread crashes, too. Without this wait, the process would end before the look.
+        // Another thread has already announced a crash. This thread must wait too, or it would end the process before
+        // the origin has inspected it.
         Err(ANNOUNCED) => false,
         Err(_) => return,
     };
@@ -202,7 +211,8 @@ fn announce(registers: FrameRegisters) {
         // SAFETY: the system calls get valid pointers, and are allowed in a handler.
         unsafe {
             if is_first {
-                // The origin may have read the last line in two parts, and missed it.
+                // Write the notice in every iteration: the origin may have missed the previous one if it was split
+                // across two reads.
                 libc::write(console.as_raw_fd(), line.bytes().as_ptr().cast(), line.bytes().len());
             }
             libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAIT, 0, &raw const again);
@@ -213,14 +223,14 @@ fn announce(registers: FrameRegisters) {
     }
 }
 
-/// Lets the process end: the origin has looked at it.
+/// Lets the crashing process end, after the origin has inspected it.
 pub(crate) fn crash_is_seen() {
     IS_SEEN.store(1, Ordering::Release);
-    // SAFETY: the number lives as long as the process.
+    // SAFETY: the futex word is a static, so it lives as long as the process.
     unsafe { libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAKE, i32::MAX) };
 }
 
-/// Has the origin look at this process when it crashes or exits with an error.
+/// Arranges for the origin to inspect this process when it crashes or exits with an error status.
 pub(crate) fn announce_crashes(console: BorrowedFd<'static>) {
     let inode = inode(&console);
     CONSOLE.get_or_init(|| (console, inode));
@@ -229,18 +239,19 @@ pub(crate) fn announce_crashes(console: BorrowedFd<'static>) {
     crate::os::at_exit_with(announce_exit);
 }
 
-/// The process ends on purpose, so it does not announce that.
+/// Marks the coming exit as intentional, so that it is not announced to the origin.
 pub(crate) fn expect_exit() {
     WATCHED.store(0, Ordering::Relaxed);
 }
 
-/// Whether a thread has announced a crash, and waits for the origin's answer. Otherwise no crash is announced from now on.
+/// Whether a thread has announced a crash and still waits for the origin's answer. If no crash has been announced, this
+/// also turns off future announcements.
 pub(crate) fn has_unseen_crash() -> bool {
     let before = WATCHED.compare_exchange(std::process::id().cast_signed(), 0, Ordering::Relaxed, Ordering::Relaxed);
     before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
 }
 
-/// Whether the place of the `exit` call explains this status.
+/// Whether the location of the `exit` call helps to explain this exit status: false for success and for a panic.
 pub(crate) fn has_exit_site(status: c_int) -> bool {
     status != 0 && status != PANICKED
 }

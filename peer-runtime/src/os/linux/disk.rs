@@ -1,4 +1,5 @@
-//! What a simulated disk needs from the kernel: the file system calls of a peer, and the inodes that they name.
+//! Kernel support for simulated disks: intercepts a peer's file system calls, and resolves the inodes that they refer
+//! to.
 
 mod caller;
 mod calls;

@@ -1,4 +1,4 @@
-//! Descriptors of other processes, and for other processes.
+//! Accesses the descriptors of other processes, and defines flags for descriptors that are passed between processes.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -8,26 +8,26 @@ use rustix::fs::OFlags;
 use rustix::net::RecvFlags;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
 
-/// Opens a directory only to enter it, which needs no permission to read.
+/// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 /// Children do not inherit descriptors that are received with this flag.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::CMSG_CLOEXEC;
 
-/// What a node needs in its environment for [`input_of_origin`].
+/// Returns the environment variable that a node needs for [`input_of_origin`]. This back end needs none.
 pub(crate) fn terminal_variable() -> Option<Vec<u8>> {
     None
 }
 
-/// A path to the standard input of the origin, which has this pid.
+/// Returns a path to the standard input of the origin process `pid`.
 pub(crate) fn input_of_origin(pid: u32) -> PathBuf {
     format!("/proc/{pid}/fd/0").into()
 }
 
-/// The descriptors that a process has open for writing. Each has its number, the name of its file, and a path that
-/// leads there even if the file is deleted.
+/// Lists the descriptors that a process has open for writing. Each entry has the descriptor number, the file's path,
+/// and a `/proc` path that still works after the file is deleted.
 pub(crate) fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    // The permissions of such a link show how the file was opened.
+    // The permission bits of a link in `/proc/PID/fd` show the mode in which the file was opened.
     let open = open.filter(|fd| fd.metadata().is_ok_and(|link| link.mode() & libc::S_IWUSR != 0));
     open.filter_map(|fd| Some((fd.file_name().to_str()?.parse().ok()?, fs::read_link(fd.path()).ok()?, fd.path())))
         .collect()
@@ -41,7 +41,8 @@ pub(crate) fn stderr_of_parent() -> Option<File> {
     if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
         return None;
     }
-    // A reopened file has its own offset, so the parent would overwrite the text. A socket cannot be reopened.
+    // Duplicate the descriptor of a regular file: a reopened file would have its own offset, so the parent would
+    // overwrite our text. Also duplicate a socket, which cannot be reopened.
     let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
     let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
     (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))

@@ -15,7 +15,7 @@ use crate::os::processes;
 pub(crate) struct ProcessHandle(OwnedFd);
 
 impl ProcessHandle {
-    /// What [`open`](Self::open) needs, for an error message.
+    /// The name of the kernel facility that [`open`](Self::open) needs, for use in error messages.
     pub(crate) const FACILITY: &str = "pidfd_open";
 
     pub(crate) fn open(pid: u32) -> io::Result<Self> {
@@ -26,15 +26,15 @@ impl ProcessHandle {
         Ok(pidfd_send_signal(&self.0, signal)?)
     }
 
-    /// Waits until a descriptor is ready or a process has ended, at most for `limit`. Returns a flag for each descriptor,
-    /// and then for each process.
+    /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one readiness flag per
+    /// descriptor, followed by one per process.
     pub(crate) fn poll<'a>(
         processes: &[&'a Self],
         mut polls: Vec<PollFd<'a>>,
         limit: Duration,
     ) -> io::Result<Vec<bool>> {
         polls.extend(processes.iter().map(|process| PollFd::new(&process.0, PollFlags::IN)));
-        // A duration that is too long for the clock is no limit.
+        // A duration that does not fit into a `Timespec` means no time-out.
         retry_on_intr(|| poll(&mut polls, Timespec::try_from(limit).ok().as_ref()))?;
         Ok(polls.iter().map(|fd| !fd.revents().is_empty()).collect())
     }

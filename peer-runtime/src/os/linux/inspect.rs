@@ -1,4 +1,4 @@
-//! What the feature `stacks` reads of a process: registers, memory, threads and sockets.
+//! Reads the registers, memory, threads and sockets of a process, for the `stacks` feature.
 
 mod map;
 mod own_stack;

@@ -1,4 +1,4 @@
-//! Puts a new process under the filter of a simulated disk, and passes the listener to its origin.
+//! Installs the seccomp filter of a simulated disk in a new process, and passes the filter's listener to the origin.
 
 #[cfg(feature = "faults")]
 mod filtered;

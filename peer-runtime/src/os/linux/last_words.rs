@@ -1,20 +1,21 @@
-//! The last output of a node whose console is a pipe of its own: a signal that ends the node would take it along.
+//! Saves the last output of a node whose console is a pipe within the node itself. A fatal signal would otherwise
+//! discard the output that is still in the pipe.
 
 use std::ffi::{CString, c_int, c_void};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::OnceLock;
 
-/// The file, and the descriptor that has the output.
+/// The path of the file to write, and the descriptor from which the remaining output is read.
 static SAVED: OnceLock<(CString, c_int)> = OnceLock::new();
 
-/// Writes what `output` still has into `file` if a signal ends the process, in the form of a crash dump of Erlang. Needs
-/// [`catch_crashes`](super::catch_crashes).
+/// Arranges that a crash signal writes the unread contents of `output` to `file`, in the format of an Erlang crash
+/// dump. Requires [`catch_crashes`](super::catch_crashes).
 pub(crate) fn save_last_words(file: CString, output: &'static OwnedFd) {
-    // Called once, by the node.
+    // The node calls this function only once, so `set` cannot fail.
     let _ = SAVED.set((file, output.as_raw_fd()));
 }
 
-/// Runs in the handler of the signal.
+/// Writes the remaining output to the file. Runs in the signal handler.
 pub(super) fn save(signal: c_int) {
     let Some((file, output)) = SAVED.get() else { return };
     let mut slogan = *b"=erl_crash_dump:0.5\nSlogan: killed by signal 00\n";
@@ -27,7 +28,7 @@ pub(super) fn save(signal: c_int) {
     unsafe {
         let file = libc::open(file.as_ptr(), libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC, 0o600);
         libc::write(file, slogan.as_ptr().cast::<c_void>(), slogan.len());
-        // As much as a pipe holds.
+        // Copy at most 64 KiB, the capacity of a pipe.
         for _ in 0..128 {
             let read = libc::read(*output, buffer.as_mut_ptr().cast(), buffer.len());
             let Ok(length @ 1..) = usize::try_from(read) else { break };

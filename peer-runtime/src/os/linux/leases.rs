@@ -1,4 +1,4 @@
-//! Names and locks that processes share, and that end with their holder.
+//! Names and locks that are shared between processes, and released when their holder exits.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::io::Errno;
 
-/// Until a process that waits for a lock tries it again, although no event has said that it is free.
+/// The interval at which a waiting process retries a lock, even if no event has reported its release.
 pub(crate) const LOCK_RETRY: Duration = Duration::from_secs(1);
 
 /// A name that no other process of this network namespace holds: an abstract Unix socket.
@@ -23,21 +23,23 @@ pub(crate) struct NameLease {
 }
 
 impl NameLease {
-    /// Takes a name of at most 107 bytes. The error is `AddrInUse` if it is held.
+    /// Acquires a name of at most 107 bytes. Fails with `AddrInUse` if the name is already held.
     pub(crate) fn take(name: &[u8]) -> io::Result<Self> {
         Ok(Self { _socket: UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)? })
     }
 }
 
-/// Opens a file for `flock`, and makes it if it is missing.
+/// Opens a lock file for `flock`, and creates it if it is missing.
 ///
 /// A lock is a fifo. Its holder opens it for reading and writing, and takes a `flock` on it. A waiter opens it for
 /// reading, tries the lock, and then polls for the hang-up that the kernel reports when the last writer closes the
 /// fifo. A plain file has no such event, and a blocking `flock` waits for one file only and cannot be cancelled.
 ///
-/// No release is missed. The holder unlocks before it closes, and the kernel does the same for a killed process. A
-/// waiter that tries is a writer for a moment: if it fails, another process holds the lock or closes the fifo later.
-/// A child that a test has forked keeps the fifo open without the lock, so a waiter also tries again from time to time.
+/// A waiter never misses a release. The holder unlocks before it closes the fifo, and the kernel does the same for a
+/// killed process. A waiter is itself a writer while it tries the lock. If the attempt fails, another process still
+/// holds the lock or will close the fifo later.
+///
+/// A child that a test has forked keeps the fifo open without holding the lock, so a waiter also retries periodically.
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     let options = access.custom_flags(libc::O_NONBLOCK | libc::O_NOFOLLOW);
     let fifo = loop {

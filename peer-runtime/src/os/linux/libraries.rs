@@ -4,17 +4,18 @@ use std::ffi::{CStr, OsStr, c_int, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-/// The libraries that this process has loaded, by the names under which it looked for them.
+/// Lists the shared libraries that this process has loaded, by the paths under which the loader looked them up.
 pub(crate) fn libraries() -> Vec<PathBuf> {
     let mut found: Vec<PathBuf> = Vec::new();
     // SAFETY: the callback runs on this thread before the call returns, and `found` outlives the call.
     unsafe { libc::dl_iterate_phdr(Some(add_library), (&raw mut found).cast()) };
-    // The kernel's own library is not a file.
+    // Leave out the vDSO, which the kernel provides and which is not a file.
     found.retain(|path| path.is_file());
     found
 }
 
-/// Adds the path of an object; the executable has none.
+/// The `dl_iterate_phdr` callback. Adds the path of a loaded object to `found`, and skips the executable, whose name is
+/// empty.
 unsafe extern "C" fn add_library(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose name ends with a zero; `found` is what `libraries` passed.
     unsafe {

@@ -1,4 +1,4 @@
-//! Reads from `/proc` and `/sys` what processes use of their limits. The processes do not notice.
+//! Reads the resource usage and limits of processes from `/proc` and `/sys`, without affecting the processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,16 +8,16 @@ use super::orphans::listed_children;
 use super::tcp_table::{self, TcpState};
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
 
-/// The most processes that are read of one tree.
+/// The maximum number of processes that are read per process tree.
 const PROCESSES: usize = 64;
 /// Version 1 of control groups shows a number above this one if there is no limit.
 const UNLIMITED: u64 = 1 << 62;
 
-/// The listeners of each network namespace, by their inodes.
+/// The listening sockets of each network namespace, keyed by inode number.
 type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 
-/// Reads the limits of each process with its descendants, since a script or a supervisor may have started the server.
-/// What cannot be read is left out.
+/// Reads the limits of each process together with its descendants, since a script or a supervisor may have started the
+/// actual server. Values that cannot be read are omitted.
 pub(crate) fn read_limits(pids: &[u32]) -> Vec<Limits> {
     let mut namespaces = Namespaces::new();
     pids.iter().map(|pid| of_tree(&tree(*pid), &mut namespaces)).collect()
@@ -46,7 +46,7 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
             control_group(Path::new("/sys/fs/cgroup"), &read(processes[0].path.join("cgroup"))),
         ),
     ];
-    // A child may have inherited a listener.
+    // Deduplicate by inode, since a child may have inherited a listening socket.
     let listeners: BTreeMap<u64, Listener> = processes.iter().flat_map(|it| it.listeners(namespaces)).collect();
     Limits {
         descriptors: nearest(&Process::descriptors),
@@ -60,7 +60,7 @@ struct Process {
     path: PathBuf,
     status: String,
     limits: String,
-    /// Empty if the process has ended, or belongs to another user.
+    /// The open descriptors. Empty if the process has exited or belongs to another user.
     descriptors: Vec<u64>,
 }
 
@@ -72,7 +72,8 @@ impl Process {
         Self { status: read(path.join("status")), limits: read(path.join("limits")), descriptors, path }
     }
 
-    /// The limit applies to the numbers of new descriptors, so those above it take no room.
+    /// Counts the open descriptors against their limit. The limit caps the numbers of new descriptors, so descriptors
+    /// with higher numbers do not count.
     fn descriptors(&self) -> Option<Usage> {
         let limit = number(&self.limits, "Max open files").filter(|_| !self.descriptors.is_empty())?;
         Some(Usage { used: self.descriptors.iter().filter(|number| **number < limit).count() as u64, limit })
@@ -103,7 +104,8 @@ impl Process {
     }
 }
 
-/// The fullest group with a limit, among those that `membership` lists and the groups around them.
+/// Returns the memory usage of the control group that is closest to its limit, among the groups in `membership` and
+/// their ancestors.
 fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
@@ -129,12 +131,12 @@ fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
     membership.lines().find_map(of_line)
 }
 
-/// The first word after `name`, which begins a line. `None` for `unlimited` and `max`.
+/// Parses the first word after `name` on the line that starts with `name`. Returns `None` for `unlimited` and `max`.
 fn number(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }
 
-/// The name of a process need not be UTF-8.
+/// Reads a file as text, and replaces invalid UTF-8, which a process name may contain.
 fn read(path: PathBuf) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// How many bytes new processes can use.
+/// Returns how many bytes of memory are available to new processes.
 pub(crate) fn available_memory() -> Option<u64> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
@@ -34,7 +34,8 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
         .is_ok_and(|status| String::from_utf8_lossy(&status).contains("CoreDumping:\t1"))
 }
 
-/// Whether a crash signal is on its way to a process, or the tracer has not yet seen the signal of its first thread.
+/// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that the tracer has not
+/// yet handled.
 pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let status = fs::read(format!("/proc/{pid}/status")).unwrap_or_default();
     let status = String::from_utf8_lossy(&status);

@@ -1,10 +1,10 @@
-//! Whether the first thread of this process, which runs main, has waited for something.
+//! Detects whether the main thread of this process has blocked since a given moment.
 
 use std::fs;
 
 use crate::os::processes;
 
-/// What the first thread had done at one moment.
+/// A snapshot of the main thread's scheduling counters.
 #[derive(Debug)]
 pub(crate) struct MainThread(Option<Activity>);
 
@@ -13,8 +13,8 @@ impl MainThread {
         Self(Activity::read())
     }
 
-    /// Whether it has waited since that moment. This is an estimate from the kernel's counters, and `true` without
-    /// them.
+    /// Whether the main thread has blocked since this snapshot. This is an estimate from the kernel's counters. Returns
+    /// `true` if the counters are unavailable.
     pub(crate) fn has_waited_since(&self) -> bool {
         self.0.zip(Activity::read()).is_none_or(|(before, now)| now.has_waited_since(before))
     }
@@ -22,11 +22,11 @@ impl MainThread {
 
 #[derive(Clone, Copy, Debug)]
 struct Activity {
-    /// The letter that `ps` shows.
+    /// The thread's state letter, as `ps` shows it.
     state: u8,
-    /// How often it has given up its processor voluntarily.
+    /// The number of voluntary context switches.
     switches: u64,
-    /// How often it has needed a page that was not in memory.
+    /// The number of major page faults, which need a page that is not in memory.
     major_faults: u64,
 }
 
@@ -35,17 +35,20 @@ impl Activity {
         let pid = std::process::id();
         let stat = fs::read(format!("/proc/self/task/{pid}/stat")).ok()?;
         let mut fields = processes::after_name(&stat)?;
-        // The 3rd and the 12th field of all.
+        // The state is field 3 of the `stat` file, and the major fault count is field 12.
         let (state, major_faults) = (fields.next()?.bytes().next()?, fields.nth(8)?.parse().ok()?);
         let status = fs::read_to_string("/proc/self/status").ok()?;
         let switches = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
         Some(Self { state, switches: switches.trim().parse().ok()?, major_faults })
     }
 
-    /// Subtracts one switch for each major fault: a busy thread gives up its processor, too, while the kernel reads its
-    /// code from the disk. Some faults need no switch, so a sleeping thread has waited whatever the counters say.
+    /// Whether the thread has blocked since `before`.
+    ///
+    /// One context switch is subtracted per major fault, because a busy thread also gives up its processor while the
+    /// kernel reads its code from disk. Some faults cause no switch, so a sleeping thread counts as blocked regardless
+    /// of the counters.
     fn has_waited_since(self, before: Self) -> bool {
-        // The kernel counts a fault only when it is over.
+        // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
         let faults = self.major_faults + u64::from(self.state == b'D');
         self.state == b'S' || self.switches + before.major_faults > before.switches + faults
     }

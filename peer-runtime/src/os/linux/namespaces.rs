@@ -9,7 +9,8 @@ use std::os::unix::ffi::OsStringExt;
 /// The namespaces that a new process joins.
 pub(super) struct Joining {
     namespaces: Vec<File>,
-    /// The path of its directory. The descriptor belongs to another mount namespace, so `getcwd` would fail.
+    /// The path of the new process's working directory. The directory descriptor cannot be used: it belongs to another
+    /// mount namespace, so `getcwd` would fail.
     directory: CString,
 }
 
@@ -24,9 +25,10 @@ impl Joining {
         Ok(Some(Self { namespaces, directory: CString::new(directory.into_os_string().into_vec())? }))
     }
 
-    /// Runs in the child, and does not allocate. Returns whether it has entered its directory.
+    /// Joins the namespaces, and returns whether changing to the working directory succeeded. Runs in the child, and
+    /// does not allocate.
     pub(super) fn join(&self) -> Result<bool, c_int> {
-        // SAFETY: system calls with open descriptors and a terminated string.
+        // SAFETY: the descriptors are open, and the path is NUL-terminated.
         unsafe {
             for namespace in &self.namespaces {
                 if libc::setns(namespace.as_raw_fd(), 0) != 0 {

@@ -1,4 +1,4 @@
-//! The kernel's part of a test network: namespaces, virtual cables, and sockets that move into them.
+//! Kernel support for test networks: creates namespaces and virtual cables, and moves sockets into the namespaces.
 
 mod destination;
 mod fabric;

@@ -10,7 +10,7 @@ use crate::os::unix::process_tag::{self, ProcessTag};
 
 /// The descendants of peers that have lost their parents.
 pub(crate) struct Orphans {
-    /// The tags that were read. Until an orphan is reaped, its pid is not reused.
+    /// The cached tags, by pid. The cache is valid because an orphan's pid is not reused until the orphan is reaped.
     tags: HashMap<u32, Option<ProcessTag>>,
 }
 
@@ -22,13 +22,14 @@ impl Orphans {
         Ok(Self { tags: HashMap::new() })
     }
 
-    /// Notes a new peer. The kernel keeps track of its descendants.
+    /// Registers a new peer. Does nothing in this back end, since the kernel tracks the descendants.
     pub(crate) fn track(&mut self, _: u32, _: ProcessTag) {}
 
     /// Notes that a peer and all its descendants are gone.
     pub(crate) fn untrack(&mut self, _: ProcessTag) {}
 
-    /// The orphans and the peers, including those that have ended.
+    /// Lists the keeper's children: the peers and the adopted orphans, including those that have exited but are not yet
+    /// reaped.
     pub(crate) fn list(&mut self) -> Vec<u32> {
         fs::read_to_string("/proc/thread-self/children").map(|list| pids(&list)).unwrap_or_else(|_| {
             let own = std::process::id();
@@ -36,7 +37,7 @@ impl Orphans {
         })
     }
 
-    /// The tag of a listed process.
+    /// Returns the tag of a process that `list` has returned.
     pub(crate) fn tag(&mut self, pid: u32) -> Option<ProcessTag> {
         *self.tags.entry(pid).or_insert_with(|| tag(pid))
     }
@@ -46,7 +47,8 @@ impl Orphans {
     }
 }
 
-/// The children of all threads of `parent`. `None` if it is gone, or the kernel does not list them.
+/// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the kernel does not list
+/// children.
 pub(crate) fn listed_children(parent: u32) -> Option<Vec<u32>> {
     let threads = fs::read_dir(format!("/proc/{parent}/task")).ok()?.flatten();
     let lists: Vec<_> = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
@@ -61,7 +63,7 @@ fn pids(list: &str) -> Vec<u32> {
 fn tag(pid: u32) -> Option<ProcessTag> {
     let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
     let line = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
-    // `unlimited` is no number.
+    // The value `unlimited` fails to parse, which means that the process has no tag.
     line.split_ascii_whitespace().next()?.parse().ok()
 }
 
@@ -74,7 +76,7 @@ pub(crate) fn new_tag(number: u64) -> ProcessTag {
     process_tag::make(number, getrlimit(Resource::Locks).maximum)
 }
 
-/// Whether this process descends from a peer. Then it has a tag.
+/// Whether this process descends from a peer, which is the case if it has a tag.
 pub(crate) fn is_below_a_peer() -> bool {
     let limit = getrlimit(Resource::Locks);
     process_tag::is_tag(limit.current, limit.maximum)
@@ -85,5 +87,5 @@ pub(crate) fn dies_with_parent() -> bool {
     parent_process_death_signal() == Ok(Some(Signal::KILL))
 }
 
-/// Kills a peer whose keeper is lost. The kernel has done that.
+/// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already killed the peer.
 pub(crate) fn kill_unkept(_: u32) {}

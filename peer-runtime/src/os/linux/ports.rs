@@ -13,7 +13,7 @@ pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
     Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
 }
 
-/// The ports of outgoing connections.
+/// Returns the port range from which the kernel picks the local ports of outgoing connections.
 pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
     ephemeral(&fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?)
 }
@@ -49,7 +49,8 @@ fn default_route(routes: &str) -> Option<&str> {
     })
 }
 
-/// A text that is equal in processes that share their loopback interface.
+/// Returns a string that identifies the network namespace. Processes that share a loopback interface get the same
+/// string.
 pub(crate) fn network_identity() -> String {
     let kernel = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
     format!("{kernel}{}", fs::read_link("/proc/self/ns/net").unwrap_or_default().display())

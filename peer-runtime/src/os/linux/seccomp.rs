@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::ioctl::{Opcode, opcode};
 
-/// The kernel's `AUDIT_ARCH_*` of this build. Both are little-endian.
+/// The kernel's `AUDIT_ARCH_*` value for this build. Both supported architectures are little-endian.
 const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     Some(0xc000_003e)
 } else if cfg!(all(target_arch = "aarch64", target_endian = "little")) {
@@ -67,7 +67,8 @@ impl Filter {
         Self(program)
     }
 
-    /// Installs the filter on this thread and its future threads and children, for good. Does not allocate.
+    /// Permanently installs the filter on this thread and on the threads and children that it starts later. Does not
+    /// allocate.
     ///
     /// Fails with `EBUSY` if the thread already has a filter with a listener.
     pub(crate) fn install(&self) -> io::Result<Listener> {
@@ -104,7 +105,7 @@ impl Filter {
 pub(crate) struct Notification {
     id: u64,
     pub(crate) tid: u32,
-    /// `None` for a program of another architecture, whose calls have other numbers.
+    /// The system call number. `None` for a program of another architecture, which numbers its calls differently.
     pub(crate) call: Option<c_long>,
     pub(crate) args: [u64; 6],
 }
@@ -117,7 +118,7 @@ pub(crate) enum Answer {
     Error(Errno),
 }
 
-/// Receives the calls that a filter suspends. Once it is closed, they fail with `ENOSYS`.
+/// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail with `ENOSYS`.
 #[derive(Debug)]
 pub(crate) struct Listener(OwnedFd);
 
@@ -139,11 +140,12 @@ impl Listener {
         }
     }
 
-    /// Takes a call from a listener that is readable. Returns `None` if a signal has interrupted the call since then.
+    /// Receives a suspended call. The listener must be readable. Returns `None` if a signal has interrupted the call in
+    /// the meantime.
     pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
-        // SAFETY: it consists of integers.
+        // SAFETY: `seccomp_notif` consists of integers, so all zeroes is a valid value.
         let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
-        // SAFETY: the type of the request.
+        // SAFETY: `RECEIVE` takes a `seccomp_notif`.
         match unsafe { self.control(RECEIVE, &mut received) } {
             Ok(()) => {
                 let call = (Some(received.data.arch) == ARCHITECTURE).then_some(received.data.nr.into());
@@ -156,7 +158,7 @@ impl Listener {
 
     /// Whether the caller still waits. If so, its thread id has not been reused.
     pub(crate) fn is_waiting(&self, notification: &Notification) -> bool {
-        // SAFETY: the type of the request.
+        // SAFETY: `IS_VALID` takes a `u64`.
         unsafe { self.control(IS_VALID, &mut { notification.id }) }.is_ok()
     }
 
@@ -167,7 +169,7 @@ impl Listener {
             Answer::Value(value) => (value, 0, 0),
             Answer::Error(errno) => (0, -errno.raw_os_error(), 0),
         };
-        // SAFETY: the type of the request.
+        // SAFETY: `SEND` takes a `seccomp_notif_resp`.
         unsafe { self.control(SEND, &mut libc::seccomp_notif_resp { id: notification.id, val, error, flags }) }.is_ok()
     }
 
@@ -181,8 +183,8 @@ impl Listener {
             newfd: 0,
             newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
         };
-        // SAFETY: the type of the request, and two signal sets on this stack. Signals are blocked, since an interrupted
-        // request counts as answered and cannot be repeated.
+        // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`, and both signal sets are valid locals. Signals are
+        // blocked because an interrupted request counts as answered and cannot be repeated.
         let added = unsafe {
             let (mut all, mut before) = std::mem::zeroed();
             libc::sigfillset(&raw mut all);
@@ -197,7 +199,7 @@ impl Listener {
         added.is_ok()
     }
 
-    /// Makes the descriptor `number` of a caller that still waits a copy of `fd`. Needs Linux 5.9.
+    /// Replaces the descriptor `number` of a suspended caller with a copy of `fd`. Requires Linux 5.9.
     pub(crate) fn replace_descriptor(
         &self,
         call: &Notification,
@@ -212,14 +214,14 @@ impl Listener {
             newfd: number.unsigned_abs(),
             newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
         };
-        // SAFETY: the type of the request.
+        // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`.
         Ok(unsafe { self.control(ADD_DESCRIPTOR, &mut request) }?)
     }
 
     /// # Safety
     /// `T` must be the type that `request` takes.
     unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
-        // SAFETY: as the caller promises.
+        // SAFETY: the caller guarantees that `T` is the argument type of `request`.
         retry_on_intr(|| match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
             ..0 => Err(last_errno()),
             _ => Ok(()),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-/// Leads to a file until it is dropped.
+/// A short path to a file. The path is valid until this value is dropped.
 pub(crate) struct ShortPath(OwnedFd);
 
 impl ShortPath {

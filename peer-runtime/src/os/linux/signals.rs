@@ -1,4 +1,4 @@
-//! Signals of the keeper: it blocks all of them, and a descriptor reports that a child has ended.
+//! Signal handling in the keeper. The keeper blocks all signals, and learns of exited children through a descriptor.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
@@ -6,8 +6,8 @@ use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 use crate::os::processes;
 use crate::os::unix::{Start, reset_signals};
 
-/// A descriptor that is readable when a child has ended. It proves that this process has one thread, and blocks all
-/// signals.
+/// A descriptor that becomes readable when a child has exited. Holding this value also proves that the process is
+/// single-threaded and blocks all signals.
 #[derive(Debug)]
 pub(crate) struct SignalFd(OwnedFd);
 
@@ -17,7 +17,8 @@ impl AsFd for SignalFd {
     }
 }
 
-/// Blocks every signal, and resets its action. Call it only before main, when there is one thread, and in a process that starts no other.
+/// Blocks every signal, and resets its action to the default. Call it only before `main`, in a process that has one
+/// thread and never starts another.
 pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     // SAFETY: `sigfillset` and `sigemptyset` initialise the sets; the descriptor is new, and has no other owner.
     unsafe {
@@ -26,7 +27,8 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
         libc::sigprocmask(libc::SIG_SETMASK, &raw const set, std::ptr::null_mut());
         libc::sigemptyset(&raw mut set);
         libc::sigaddset(&raw mut set, libc::SIGCHLD);
-        // Children inherit the actions. If this process ignored SIGCHLD, the kernel would not report their end.
+        // Reset the signal actions, since children inherit them. Also, if SIGCHLD were ignored, the kernel would not
+        // report the exit of a child.
         reset_signals(processes::changed_signals());
         match libc::signalfd(-1, &raw const set, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) {
             -1 => Err(io::Error::last_os_error()),
@@ -35,17 +37,19 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     }
 }
 
-/// Closes every descriptor from `first` on. Call it only before main, when nothing in this process owns one of them.
+/// Closes every descriptor numbered `first` or higher. Call it only before `main`, when nothing in this process owns
+/// any of them.
 pub(crate) fn close_from(_: &Start, first: u32) {
-    // SAFETY: called before anything in this process owns one of them.
+    // SAFETY: this runs before `main`, so nothing in this process owns any of these descriptors.
     if unsafe { libc::syscall(libc::SYS_close_range, first, u32::MAX, 0) } == 0 {
         return;
     }
-    // The kernel is old, or a seccomp filter refuses the call.
+    // `close_range` failed because the kernel is old or a seccomp filter refuses it. Close the descriptors one by one.
     let open = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
     let open: Vec<i32> = open.filter_map(|fd| fd.file_name().to_str()?.parse().ok()).collect();
     for fd in open.into_iter().filter(|fd| fd.unsigned_abs() >= first) {
-        // SAFETY: as above; the descriptor of the listing is closed already.
+        // SAFETY: nothing owns these descriptors before `main`. The descriptor that was used to list them is already
+        // closed.
         unsafe { libc::close(fd) };
     }
 }

@@ -1,9 +1,10 @@
 //! Gives the threads of `std::thread` a stack for signal handlers, in a node that has no `main`.
 //!
-//! The standard library does that only after it has called `main`, and has no stable hook for new threads. Without such
-//! a stack, the kernel cannot run any handler after a stack overflow. So this replaces `pthread_create` in the
-//! executable's table of imported functions, in this process only. A symbol of that name would also change servers, and
-//! hide the one of a sanitizer. If the executable does not import the function, nothing changes.
+//! The standard library provides such stacks only after it has called `main`, and has no stable hook for new threads.
+//! Without such a stack, the kernel cannot run any handler after a stack overflow. So this module replaces
+//! `pthread_create` in the executable's import table, in this process only. Defining a `pthread_create` symbol instead
+//! would also affect servers, and would hide a sanitizer's version of the function. If the executable does not import
+//! the function, nothing changes.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
@@ -12,7 +13,7 @@ use std::{mem, ptr, slice, thread};
 
 use super::crash::{handle_stack_overflow, watch_this_thread};
 
-/// `pthread_exit` and `pthread_cancel` unwind through a start routine.
+/// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel` unwind through it.
 type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
 type Create = unsafe extern "C" fn(*mut libc::pthread_t, *const libc::pthread_attr_t, Routine, *mut c_void) -> c_int;
 
@@ -36,13 +37,14 @@ const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
     &[]
 };
 
-/// The function that the executable had imported.
+/// The original `pthread_create` that the executable imported.
 static CREATE: OnceLock<Create> = OnceLock::new();
-/// The start routine of all threads of the standard library. The threads of C libraries stay as they are.
+/// The start routine that the standard library uses for all its threads. Threads with another routine, such as those of
+/// C libraries, are left unchanged.
 static OF_STD: OnceLock<Routine> = OnceLock::new();
 
 thread_local! {
-    /// Whether this thread spawns only to learn [`OF_STD`].
+    /// Whether this thread is calling `spawn` only to find out the value of [`OF_STD`].
     static IS_PROBING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -61,7 +63,7 @@ pub(crate) fn report_stack_overflow() {
         }
     }
     IS_PROBING.set(true);
-    // `create` refuses this thread.
+    // No thread starts here: `create` records the start routine and returns an error.
     drop(thread::Builder::new().stack_size(0).spawn(|| {}));
     IS_PROBING.set(false);
 }
@@ -84,7 +86,8 @@ unsafe extern "C" fn create(
 
 unsafe extern "C-unwind" fn start(argument: *mut c_void) -> *mut c_void {
     watch_this_thread();
-    // SAFETY: `create` chooses this function only for an argument of that routine.
+    // SAFETY: `create` substitutes this function only for the standard library's routine, so `argument` is meant for
+    // that routine.
     OF_STD.get().map_or(ptr::null_mut(), |routine| unsafe { routine(argument) })
 }
 
@@ -103,7 +106,7 @@ unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: 
             Some(base + header.p_vaddr as usize..base + (header.p_vaddr + header.p_memsz) as usize)
         };
         let size = libc::sysconf(libc::_SC_PAGESIZE).unsigned_abs() as usize;
-        // The loader has made the whole pages of this segment read-only.
+        // The loader has made the pages of the RELRO segment read-only, except for a partial page at its end.
         let protected = segment(libc::PT_GNU_RELRO).map_or(0..0, |it| it.start / size * size..it.end / size * size);
         let mut result = UNCHANGED;
         for slot in segment(libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start)).unwrap_or_default() {
@@ -120,7 +123,7 @@ unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: 
     }
 }
 
-/// The addresses at which the loader has stored the address of [`NAME`].
+/// Returns the addresses of the import table slots in which the loader has stored the address of [`NAME`].
 ///
 /// # Safety
 /// `dynamic` is the address of the dynamic section of a 64-bit executable that is loaded at `base`.
@@ -135,7 +138,7 @@ unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
             Some(slice::from_raw_parts(address(start)? as *const [u64; 3], value(bytes)? / size_of::<[u64; 3]>()))
         };
         let (symbols, names) = (address(DT_SYMTAB)? as *const libc::Elf64_Sym, address(DT_STRTAB)? as *const c_char);
-        // Most relocations have no symbol, and come first.
+        // Skip the relative relocations, which have no symbol. They come first and make up most of the table.
         let of_data = table(DT_RELA, DT_RELASZ).and_then(|all| all.get(value(DT_RELACOUNT).unwrap_or(0)..));
         let relocations = of_data.into_iter().chain(table(DT_JMPREL, DT_PLTRELSZ)).flatten();
         let is_wanted = |[_, info, _]: &&[u64; 3]| {

@@ -9,11 +9,11 @@ use socket2::SockRef;
 
 use super::tcp_table;
 
-/// Whether the other end of `socket` belongs to the process `pid` or to one below it.
+/// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
     let address = |address: io::Result<socket2::SockAddr>| {
-        // The table has no scope of an address.
+        // Drop the IPv6 scope id, since the kernel's TCP table does not include it.
         address.ok()?.as_socket().map(|address| SocketAddr::new(address.ip(), address.port()))
     };
     let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else {
@@ -24,7 +24,7 @@ pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     Ok(row.is_some_and(|row| has(pid, &format!("socket:[{}]", row.inode))))
 }
 
-/// Whether the process has this file open, or one below it.
+/// Whether the process or one of its descendants has this file open.
 fn has(pid: u32, file: &str) -> bool {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     if files.into_iter().any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == file)) {

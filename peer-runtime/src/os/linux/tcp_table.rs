@@ -15,28 +15,29 @@ pub(crate) enum TcpState {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TcpRow {
-    /// A socket of IPv6 has mapped addresses for its connections of IPv4.
+    /// The local address. An IPv6 socket shows IPv4-mapped addresses for its IPv4 connections.
     pub(crate) local: SocketAddr,
     pub(crate) remote: SocketAddr,
     pub(crate) state: TcpState,
-    /// The bytes that were not read. For a listener, the connections that it has not accepted.
+    /// The number of unread bytes. For a listening socket, the number of connections that it has not yet accepted.
     pub(crate) queued: u64,
-    /// 0 if no process has the socket, such as before it is accepted.
+    /// The socket's inode number, or 0 if no process has the socket open, for example before it is accepted.
     pub(crate) inode: u64,
 }
 
-/// The table that the process with this directory in `/proc` sees. Empty if it cannot be read.
+/// Reads the TCP table as seen by the process whose `/proc` directory is `process`. Returns no rows if it cannot be
+/// read.
 pub(super) fn read(process: &Path) -> Vec<TcpRow> {
     [true, false].map(|is_ipv4| of_family(process, is_ipv4)).concat()
 }
 
-/// Like [`read`], for the sockets of IPv4 or of IPv6.
+/// Like [`read`], but only for IPv4 sockets or only for IPv6 sockets.
 pub(super) fn of_family(process: &Path, is_ipv4: bool) -> Vec<TcpRow> {
     let table = fs::read_to_string(process.join(if is_ipv4 { "net/tcp" } else { "net/tcp6" }));
     table.unwrap_or_default().lines().filter_map(row).collect()
 }
 
-/// Reads `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
+/// Parses a row such as `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
 fn row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
@@ -47,12 +48,12 @@ fn row(line: &str) -> Option<TcpRow> {
         _ => TcpState::Other,
     };
     let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
-    // A busy machine has thousands of rows for closed connections.
+    // Skip closed connections early, since a busy machine has thousands of them.
     let inode = fields.nth(4)?.parse().ok().filter(|inode| *inode != 0 || state != TcpState::Other)?;
     Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
 }
 
-/// The kernel prints an address as words of 32 bits, in the byte order of the machine.
+/// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
 fn address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let word = |at: usize| u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16).ok().map(u32::to_ne_bytes);

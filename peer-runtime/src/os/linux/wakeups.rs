@@ -8,21 +8,22 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::event::{EventfdFlags, eventfd};
 
-/// Every event means the same: there may be work.
+/// The data of every epoll event. Events need not be told apart, since each only means that there may be work.
 const EVENT: EventData = EventData::new_u64(0);
-/// Edge-triggered, so that new bytes wake one thread.
+/// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one thread.
 const ARRIVAL: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
 
-/// Wakes one waiting thread on request: at once, or when a connection has input.
+/// Wakes one waiting thread on request, either immediately or when a connection has input.
 pub(crate) struct Wakeups {
     epoll: OwnedFd,
     connection: OwnedFd,
-    /// Each write wakes a thread.
+    /// An eventfd. Each write to it wakes one thread.
     counter: OwnedFd,
 }
 
 impl Wakeups {
-    /// The first wait returns at once. `copy` chooses the numbers of the descriptors that this keeps.
+    /// Creates an instance whose first wait returns immediately. `copy` duplicates each descriptor that the instance
+    /// keeps, and so chooses its number.
     pub(crate) fn new(connection: BorrowedFd<'_>, copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
         let (epoll, connection) = (copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?, copy(connection)?);
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
@@ -38,7 +39,7 @@ impl Wakeups {
     }
 
     pub(crate) fn wake(&self) {
-        // The counter has room for 2^64 writes.
+        // The write cannot fail in practice, since the counter overflows only after 2^64 writes.
         let _ = rustix::io::write(&self.counter, &1_u64.to_ne_bytes());
     }
 
@@ -53,12 +54,12 @@ impl Wakeups {
     }
 
     fn watch(&self, events: EventFlags) {
-        // A change of a registered descriptor allocates nothing, and cannot fail.
+        // Modifying a registered descriptor allocates nothing, so it cannot fail.
         let _ = epoll::modify(&self.epoll, &self.connection, EVENT, events | EventFlags::ONESHOT);
     }
 }
 
-/// Wakes one waiting thread whenever bytes arrive on a stream. All calls take the same stream.
+/// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same stream.
 pub(crate) struct Arrivals(OwnedFd);
 
 impl Arrivals {
@@ -68,21 +69,22 @@ impl Arrivals {
         Ok(Self(epoll))
     }
 
-    /// Returns whether the end of the stream has arrived, too. Fails if a signal interrupts it.
+    /// Waits for input, and returns whether the end of the stream has also arrived. Fails if a signal interrupts the
+    /// wait.
     pub(crate) fn wait(&self, _: &TcpStream) -> io::Result<bool> {
         let mut events = [MaybeUninit::uninit()];
         Ok(matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN))
     }
 
-    /// Wakes a thread for the bytes or the end that a read has left.
+    /// Wakes a thread again if a read has left bytes or the end of the stream unconsumed.
     pub(crate) fn repeat(&self, stream: &TcpStream) {
         // It cannot fail for a registered descriptor.
         let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
     }
 }
 
-/// Acknowledges what a TCP connection has received. Erlang holds back its next message until then, and the kernel would wait
-/// 40 ms. The setting lasts for one read.
+/// Immediately acknowledges the data that a TCP connection has received. Erlang holds back its next message until the
+/// acknowledgement arrives, and the kernel would delay it by 40 ms. The setting lasts for only one read.
 pub(crate) fn acknowledge(socket: &OwnedFd) {
     // Fails if the connection has ended, which the next read reports.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);

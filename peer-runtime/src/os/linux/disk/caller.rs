@@ -14,7 +14,7 @@ use rustix::fs::OFlags;
 
 use super::inode::Inode;
 
-/// The thread's directory in `/proc`.
+/// A thread whose system call is suspended, represented by its directory in `/proc`.
 pub(super) struct Caller(PathBuf);
 
 pub(super) struct OpenFile {
@@ -23,7 +23,7 @@ pub(super) struct OpenFile {
     pub(super) position: u64,
 }
 
-/// What determines the owner and mode of a new file.
+/// The process attributes that determine the owner and mode of a new file.
 pub(super) struct Creator {
     pub(super) user: u32,
     pub(super) group: u32,
@@ -35,7 +35,8 @@ impl Caller {
         Self(format!("/proc/{tid}").into())
     }
 
-    /// Runs `inspect`, if necessary as the caller's user: in a container, root lacks the right to inspect other users.
+    /// Runs `inspect`, and retries it as the caller's user if permission is denied. In a container, root may not
+    /// inspect the processes of other users.
     pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match inspect() {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -63,7 +64,7 @@ impl Caller {
         Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile { inode, flags, position }))
     }
 
-    /// Reads as much of `length` bytes as is mapped.
+    /// Reads up to `length` bytes of the caller's memory, and stops at the first unmapped address.
     fn memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
         let read = File::open(self.0.join("mem"))?.read_at(&mut bytes, address).unwrap_or(0);
@@ -71,14 +72,15 @@ impl Caller {
         Ok(bytes)
     }
 
-    /// Reads as many of `count` words as are mapped.
+    /// Reads up to `count` 64-bit words of the caller's memory, and stops at the first unmapped address.
     pub(super) fn words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
         let count = u16::try_from(count).unwrap_or(u16::MAX);
         let bytes = self.memory(address, usize::from(count) * size_of::<u64>())?;
         Ok(bytes.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect())
     }
 
-    /// Translates the arguments of an `openat` to a handle of the directory where the path starts, and the rest.
+    /// Translates the directory and path arguments of `openat` into a handle to the starting directory and a path
+    /// relative to that directory.
     pub(super) fn path(&self, directory: u64, address: u64) -> io::Result<Option<(Inode, PathBuf)>> {
         let bytes = self.memory(address, libc::PATH_MAX as usize)?;
         let Some(end) = bytes.iter().position(|byte| *byte == 0) else { return Ok(None) };
@@ -123,15 +125,17 @@ fn field(text: &str, name: &str, radix: u32) -> io::Result<u64> {
 /// Sets the user and group with which this thread accesses files, if it may. Returns the previous ones.
 fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     use rustix::process::{dumpable_behavior, set_dumpable_behavior};
-    /// The change makes the whole process undumpable. The lock keeps another thread from saving that state.
+    /// Changing the file system user makes the whole process undumpable for a moment. This lock keeps another thread
+    /// from saving that temporary state and restoring it later.
     static CHANGING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
     let _changing = CHANGING.lock();
     let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
-    // SAFETY: both take any number, and change only this thread.
+    // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.
     let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
-    // The change drops capabilities that the caller may have, too. Without them, the inspection fails and says so.
+    // Restore the capabilities that `setfsuid` has dropped, since the inspected thread may have them too. If this
+    // fails, the inspection reports an error.
     let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
-    // Fails for a state that only the kernel can set, and the change has kept that one.
+    // Fails only for dumpable mode 2, which only the kernel can set, and which `setfsuid` has left unchanged.
     let _ = dumpable.and_then(set_dumpable_behavior);
     before
 }

@@ -1,4 +1,4 @@
-//! The system calls that make data durable or take space, and what each does to a disk.
+//! The system calls that make data durable or allocate space, and the effect of each call on a simulated disk.
 
 use std::ffi::c_long;
 use std::io;
@@ -12,7 +12,7 @@ use super::creation::Creation;
 use super::inode::Inode;
 use crate::os::linux::seccomp::{Filter, Notification, Rule};
 
-/// `O_SYNC` includes this bit.
+/// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both flags.
 const SYNC_OPEN: u32 = libc::O_DSYNC as u32;
 const SYNC_WRITE: u32 = (libc::RWF_DSYNC | libc::RWF_SYNC) as u32;
 
@@ -31,7 +31,7 @@ const SYNCS: &[Rule] = &[
     Rule::always(libc::SYS_io_uring_setup),
 ];
 
-/// Older versions of the libc crate lack this number for aarch64.
+/// The system call number of `sendfile`. Older versions of the libc crate lack it for aarch64.
 const SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 
 const WRITES: [c_long; 9] = [
@@ -59,11 +59,11 @@ pub(crate) enum Effect {
     SyncAll,
     /// Writes to this file may be durable without another call.
     WriteThrough(Inode),
-    /// The same for a file that does not exist yet.
+    /// Creates a new file whose writes may be durable without a separate sync call.
     CreateWriteThrough(Creation),
     /// Needs more space for this file.
     Allocate(Inode),
-    /// Sets up io_uring, whose operations no filter sees.
+    /// Sets up an io_uring, whose operations bypass the seccomp filter.
     SetUpRing,
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn filter(with_writes: bool) -> Filter {
     Filter::new(&[SYNCS, if with_writes { &writes } else { &[] }].concat())
 }
 
-/// Whether the call matters only to a full disk.
+/// Whether the call is a write that does not sync. Such a call matters only when the disk is full.
 pub(crate) fn is_plain_write(Notification { call, args, .. }: &Notification) -> bool {
     let syncs = *call == Some(libc::SYS_pwritev2) && args[5] as u32 & SYNC_WRITE != 0;
     !syncs && call.is_some_and(|call| WRITES.contains(&call))
@@ -137,7 +137,8 @@ fn decode_write(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec
 
 fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
     let Some(OpenFile { inode, flags, .. }) = caller.file(fd)? else { return Ok(Vec::new()) };
-    // The inode of a file that was created outside the directory is unknown until now.
+    // Also report write-through mode here: for a file that was created outside the disk's directory, the inode was
+    // unknown until now.
     let through = (inode.kind.is_file() && writes_through(flags)).then(|| Effect::WriteThrough(inode.clone()));
     Ok(through.into_iter().chain([Effect::Sync(inode)]).collect())
 }
@@ -154,7 +155,7 @@ fn open(caller: &Caller, directory: u64, path: u64, flags: u64, mode: u64) -> io
     let Some((start, rest)) = caller.path(directory, path)? else { return Ok(Vec::new()) };
     let path = start.link().join(rest);
     let existing = match Inode::resolve(&path, OFlags::empty()) {
-        // The kernel refuses the caller, too.
+        // The kernel will deny the caller access as well, so the call has no effect.
         Err(error) if Errno::from_io_error(&error) == Some(Errno::ACCESS) => return Ok(Vec::new()),
         existing => existing?,
     };
@@ -204,7 +205,8 @@ fn write(caller: &Caller, fd: u64, offset: Option<u64>, length: u64, flags: u32)
 /// Whether a write extends the file, or fills a hole.
 fn allocates(file: &OpenFile, offset: u64, length: u64) -> io::Result<bool> {
     let (metadata, end) = (file.inode.metadata()?, offset.saturating_add(length));
-    // Preallocated space looks like a hole, too.
+    // The file has holes if it occupies fewer blocks than its length needs. Note that `SEEK_HOLE` also reports
+    // preallocated space as a hole.
     let is_sparse = metadata.blocks() * 512 < metadata.len();
     let next_hole = || rustix::fs::seek(std::fs::File::open(file.inode.link()).ok()?, SeekFrom::Hole(offset)).ok();
     let extends = file.flags.contains(OFlags::APPEND) || end > metadata.len();

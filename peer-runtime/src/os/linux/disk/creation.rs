@@ -1,5 +1,5 @@
-//! Creates a file for a caller that opens it with `O_SYNC`. If the kernel did that, the caller could rename the file
-//! before the disk has learned which inode it is.
+//! Creates a file on behalf of a caller that opens it with `O_SYNC`. If the kernel created the file, the caller could
+//! rename it before the simulated disk has learned its inode.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -46,10 +46,10 @@ impl Creation {
         Ok(self.directory.path()?.join(&self.name))
     }
 
-    /// Creates the file and answers the call. Returns the file, unless the call has failed.
+    /// Creates the file and answers the suspended system call. Returns the file's inode, or `None` if the call failed.
     pub(crate) fn perform(&self, listener: &Listener, call: &Notification) -> io::Result<Option<Inode>> {
         let Self { directory, name, flags, mode, creator } = self;
-        // With `O_TMPFILE`, this flag has another meaning.
+        // `O_EXCL` has a different meaning together with `O_TMPFILE`, so it is not added there.
         let exclusive = if flags.contains(OFlags::TMPFILE) { OFlags::empty() } else { OFlags::EXCL };
         let file = match rustix::fs::openat(&directory.handle, name, *flags | exclusive | OFlags::CLOEXEC, Mode::RWXU) {
             Ok(file) => File::from(file),
@@ -71,7 +71,8 @@ impl Creation {
         if listener.answer_with_descriptor(call, file, flags.contains(OFlags::CLOEXEC)) {
             return Ok(inode);
         }
-        // The caller may try again with `O_EXCL`. Fails for a file without a name.
+        // The caller did not get the descriptor, so remove the file: the caller may retry with `O_EXCL`. The removal
+        // fails harmlessly for an unnamed `O_TMPFILE` file.
         let _ = fs::remove_file(directory.link().join(name));
         Ok(None)
     }

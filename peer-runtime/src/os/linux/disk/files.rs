@@ -8,10 +8,10 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{AtFlags, CWD, SeekFrom, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
-/// How often the clock of file timestamps is read. It ticks every 1 to 10 ms.
+/// The interval for polling the coarse clock that file timestamps use. That clock ticks every 1 to 10 ms.
 const TICK_POLL: Duration = Duration::from_millis(1);
 
-/// The first offset from `offset` on that is not in a hole.
+/// Returns the first offset at or after `offset` that is not in a hole.
 pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<u64>> {
     match rustix::fs::seek(file, SeekFrom::Data(offset)) {
         Err(Errno::NXIO) => Ok(None),
@@ -24,8 +24,8 @@ pub(crate) fn is_mount_point(path: &Path) -> bool {
         .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Returns a time that separates the timestamps of files: earlier changes have at most this one, later changes a
-/// greater one. Blocks until the next tick of their clock, which no event reports.
+/// Returns a time that separates past and future file changes: earlier changes have a timestamp up to this time, and
+/// later changes have a greater one. Polls until the timestamp clock has ticked, since no event reports a tick.
 pub(crate) fn timestamp_barrier() -> SystemTime {
     let barrier = SystemTime::now();
     // The second condition ends the wait if the clock is set back.

@@ -15,11 +15,11 @@ use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Handles leave the descriptors below this one to the test, which may use `select`.
+/// The lowest descriptor number for inode handles. Lower numbers are left to the test, which may use `select`.
 const LOWEST: RawFd = 1024;
-/// One read of a directory is atomic. This buffer takes some 100,000 names.
+/// The buffer size for listing a directory. Only a single read is atomic, so the buffer holds about 100,000 names.
 const LISTING: usize = 4 << 20;
-/// The kernel's limit for the value of an extended attribute, and for the list of their names.
+/// The kernel's size limit for an extended attribute's value, and for the list of attribute names.
 const ATTRIBUTE: usize = 64 << 10;
 
 /// Identifies an inode for as long as it exists.
@@ -35,7 +35,8 @@ impl InodeId {
     }
 }
 
-/// Identifies an inode without a handle. A successor that is created in the same clock tick may be equal.
+/// Identifies an inode by its id and creation time, without holding a handle. A later inode that reuses the number
+/// within the same clock tick may compare equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Birth(InodeId, Option<SystemTime>);
 
@@ -82,7 +83,8 @@ impl Inode {
         self.handle.metadata()
     }
 
-    /// The current form of the path by which it was opened. That name may be deleted.
+    /// Returns the path by which the inode was opened, updated for later renames. That directory entry may have been
+    /// deleted.
     pub(crate) fn path(&self) -> io::Result<PathBuf> {
         fs::read_link(self.link())
     }
@@ -102,7 +104,7 @@ impl Inode {
         self.open(OFlags::WRONLY)
     }
 
-    /// Opens it even if its mode forbids that to its owner.
+    /// Opens the inode, even if its permissions deny the owner this access.
     fn open(&self, access: OFlags) -> io::Result<File> {
         let open = || rustix::fs::open(self.link(), access | OFlags::CLOEXEC, Mode::empty());
         let mut opened = open();
@@ -133,7 +135,8 @@ impl Inode {
         Ok(listing)
     }
 
-    /// Creates an empty inode with the same type, owner, mode and extended attributes. This one may be deleted.
+    /// Creates an empty inode at `path` with the same type, owner, mode and extended attributes as `self`. Works even
+    /// if `self` has been deleted.
     pub(crate) fn replicate(&self, path: &Path) -> io::Result<()> {
         let metadata = self.metadata()?;
         if self.kind.is_symlink() {
@@ -154,7 +157,7 @@ impl Inode {
 
     fn copy_attributes(&self, path: &Path) -> io::Result<()> {
         let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
-        // Fails if the file system has none.
+        // Fails if the file system does not support extended attributes.
         let length = rustix::fs::listxattr(self.link(), &mut names[..]).unwrap_or(0);
         for name in names[..length].split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
             let length = rustix::fs::getxattr(self.link(), name, &mut value[..])?;
@@ -168,18 +171,18 @@ pub(super) fn link_of(fd: &impl AsRawFd) -> PathBuf {
     format!("/proc/self/fd/{}", fd.as_raw_fd()).into()
 }
 
-/// Moves a descriptor to a high number. Raises the soft limit of open files if that is in the way.
+/// Moves a descriptor to a high number. Raises the soft limit on open files if necessary.
 fn move_up(fd: OwnedFd) -> io::Result<OwnedFd> {
     if let Ok(moved) = rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
         return Ok(moved);
     }
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_some_and(|limit| limit <= LOWEST as u64 && (fd.as_raw_fd() as u64) < limit / 2) {
-        return Ok(fd); // Small disks leave the usual limit alone.
+        return Ok(fd); // While few descriptors are in use, keep the default limit.
     }
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     match rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
-        Err(Errno::INVAL) => Ok(fd), // The hard limit allows no high number.
+        Err(Errno::INVAL) => Ok(fd), // The hard limit is too low for a high descriptor number.
         Err(Errno::MFILE) => Err(io::Error::other("each file of a disk takes a descriptor: raise `ulimit -Hn`")),
         moved => Ok(moved?),
     }

@@ -1,4 +1,5 @@
-//! Copies the stacks of threads of this process. It cannot trace itself, so a signal makes each thread copy its own.
+//! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes each thread copy its
+//! own stack.
 
 use std::fs::File;
 use std::os::fd::{AsRawFd, RawFd};
@@ -13,27 +14,29 @@ use crate::os::linux::crash;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 
-/// The most that is copied, in bytes.
+/// The maximum number of stack bytes that are copied.
 const STACK: usize = 256 << 10;
 
-/// What the thread writes.
+/// A request to copy a stack. The signalled thread fills in its registers and stack bytes.
 struct Copy {
     registers: Snapshot,
     stack: Vec<u8>,
-    /// `/proc/self/mem`: a read stops at memory that is not mapped, where a copy would crash.
+    /// A descriptor of `/proc/self/mem`. Reading the stack through it stops at unmapped memory, where a direct copy
+    /// would crash.
     memory: RawFd,
     is_done: AtomicBool,
 }
 
-/// Held for the time of a request.
+/// Serializes the requests to copy a stack.
 static TURN: Mutex<()> = Mutex::new(());
-/// The thread that copies its stack. The signal of an earlier request may come late.
+/// The id of the thread that is asked to copy its stack. The handler checks it, because the signal for an earlier
+/// request may arrive late.
 static TID: AtomicU32 = AtomicU32::new(0);
-/// Taken by that thread.
+/// The pending request. The signalled thread claims it by swapping in a null pointer.
 static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 
-/// Returns the registers of a thread, and its stack from the stack pointer on. Returns
-/// `None` if it does not do that until the deadline, because it has ended or blocks the signal.
+/// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
+/// not respond before the deadline, because it has exited or blocks the signal.
 pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<(Registers, Vec<u8>)> {
     let memory = File::open("/proc/self/mem").ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
@@ -54,7 +57,7 @@ pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<(Registers, Vec
         while !(*copy).is_done.load(Ordering::Acquire) {
             if !is_sent || deadline.left().is_zero() {
                 if REQUEST.swap(ptr::null_mut(), Ordering::AcqRel).is_null() {
-                    // The thread is copying.
+                    // The thread has already claimed the request and is copying its stack, so keep waiting.
                     continue;
                 }
                 drop(Box::from_raw(copy));
@@ -84,7 +87,8 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
         if TID.load(Ordering::Acquire) != thread_id() {
             return;
         }
-        // No reference to all of it: the other thread reads `is_done` meanwhile.
+        // Access the request through the raw pointer, not a reference to the whole struct: the requesting thread reads
+        // `is_done` concurrently.
         let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
         if !copy.is_null() {
             let errno = *libc::__errno_location();
@@ -92,7 +96,7 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
             let (stack, start) =
                 (&mut (*copy).stack, libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default());
             let read = libc::pread((*copy).memory, stack.as_mut_ptr().cast(), stack.len(), start);
-            // This frees nothing: the capacity stays.
+            // `truncate` keeps the capacity, so it frees no memory and is safe in a signal handler.
             stack.truncate(usize::try_from(read).unwrap_or_default());
             *libc::__errno_location() = errno;
             (*copy).is_done.store(true, Ordering::Release);
@@ -100,8 +104,8 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
     }
 }
 
-/// The number of the calling thread.
+/// Returns the kernel's id of the calling thread.
 pub(crate) fn thread_id() -> u32 {
-    // glibc has this function only since 2.30.
+    // Uses rustix, because glibc provides `gettid` only since version 2.30.
     rustix::thread::gettid().as_raw_nonzero().get().unsigned_abs()
 }

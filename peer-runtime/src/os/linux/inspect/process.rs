@@ -18,15 +18,15 @@ const TRANSFERS: [libc::c_long; 8] = [
     libc::SYS_sendmsg,
 ];
 
-/// A system call in which a thread waits.
+/// A system call in which a thread is blocked.
 #[derive(Clone, Copy)]
 pub(crate) struct BlockedCall {
-    /// What it reads from or writes to.
+    /// The descriptor that the call reads from or writes to, if any.
     pub(crate) descriptor: Option<u64>,
     pub(crate) stack_pointer: u64,
 }
 
-/// A process by its id, or by the id of one of its threads.
+/// A process, identified by its pid or by the id of one of its threads.
 #[derive(Clone, Copy)]
 pub(crate) struct Inspected(pub(crate) u32);
 
@@ -44,12 +44,12 @@ impl Inspected {
         fs::read_to_string(self.path(name))
     }
 
-    /// Its memory: an offset is an address.
+    /// Opens the memory of the process as a file, in which offsets are addresses.
     pub(crate) fn memory(self) -> io::Result<File> {
         File::open(self.path("mem"))
     }
 
-    /// The variables that it was started with, each followed by a NUL byte.
+    /// Returns the environment variables that the process was started with, each followed by a NUL byte.
     pub(crate) fn environment(self) -> io::Result<Vec<u8>> {
         fs::read(self.path("environ"))
     }
@@ -62,7 +62,7 @@ impl Inspected {
         File::open(self.path("exe"))
     }
 
-    /// The path of its executable, as its mappings have it.
+    /// Returns the path of the process's executable, in the form in which it appears in the memory mappings.
     pub(crate) fn executable_name(self) -> io::Result<String> {
         Ok(fs::read_link(self.path("exe"))?.to_string_lossy().into_owned())
     }
@@ -87,9 +87,10 @@ impl Inspected {
         self.read(&format!("task/{tid}/schedstat"))
     }
 
-    /// The system call in which a thread waits. `None` if it runs, or if the kernel does not tell.
+    /// Returns the system call in which a thread is blocked, or `None` if the thread is running or the kernel does not
+    /// report the call.
     pub(crate) fn blocked_call(self, tid: u32) -> Option<BlockedCall> {
-        // The number, six arguments, the stack pointer and the program counter.
+        // The file contains the system call number, six arguments, the stack pointer and the program counter.
         let text = self.read(&format!("task/{tid}/syscall")).ok()?;
         let mut fields = text.split_whitespace();
         let number = fields.next()?.parse().ok()?;
@@ -103,22 +104,22 @@ impl Inspected {
         tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok())
     }
 
-    /// The name of its network namespace.
+    /// Returns the name of the process's network namespace.
     pub(crate) fn network_namespace(self) -> io::Result<std::path::PathBuf> {
         fs::read_link(self.path("ns/net"))
     }
 
-    /// The TCP sockets of its network namespace.
+    /// Lists the TCP sockets in the process's network namespace.
     pub(crate) fn tcp_table(self) -> Vec<TcpRow> {
         tcp_table::read(self.path("").as_ref())
     }
 
-    /// The descriptors of the sockets of a process, by their inodes.
+    /// Maps the inode number of each socket of the process to its descriptor.
     pub(crate) fn sockets(self) -> BTreeMap<u64, u64> {
         self.socket_descriptors().into_iter().map(|(descriptor, inode)| (inode, descriptor)).collect()
     }
 
-    /// Each descriptor of a socket, with its inode. Duplicates share one.
+    /// Lists the process's sockets as pairs of descriptor and inode number. Duplicated descriptors share an inode.
     pub(crate) fn socket_descriptors(self) -> Vec<(u64, u64)> {
         let socket = |entry: fs::DirEntry| {
             let target = fs::read_link(entry.path()).ok()?;

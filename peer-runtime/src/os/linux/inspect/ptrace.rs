@@ -1,4 +1,5 @@
-//! The system calls of a thread that traces others. Only that thread may make them, and its end detaches it.
+//! Wrappers for the system calls of a tracing thread. Only the thread that attached may make these calls, and the
+//! traced threads are detached when it exits.
 
 use std::io;
 use std::mem::zeroed;
@@ -10,25 +11,25 @@ use libc::{c_int, c_uint};
 use super::registers::Snapshot;
 use crate::os::unix::crash_notice::FrameRegisters;
 
-/// What a stop at a system call reports in place of a signal.
+/// The value that a stop at a system call reports instead of a signal number.
 const AT_CALL: c_int = libc::SIGTRAP | 0x80;
 
 /// Why a traced thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopCause {
-    /// It is about to receive this signal.
+    /// The thread is about to receive this signal.
     Signal(c_int),
-    /// It is about to end.
+    /// The thread is about to exit.
     Exit,
-    /// It has executed another program.
+    /// The thread has executed another program.
     Exec,
-    /// It has started a thread, or a process that sends no SIGCHLD.
+    /// The thread has started another thread, or a process that sends no SIGCHLD on exit.
     Clone,
-    /// A signal such as SIGSTOP has stopped its process.
+    /// A signal such as SIGSTOP has stopped the thread's process.
     JobControl,
-    /// It enters or leaves a system call, after [`Resume::ToCall`].
+    /// The thread is entering or leaving a system call. Reported only after [`Resume::ToCall`].
     Call,
-    /// It is new, its process got SIGCONT, or the tracer has called [`interrupt`].
+    /// The thread is new, its process has received SIGCONT, or the tracer has called [`interrupt`].
     Trap,
 }
 
@@ -38,7 +39,7 @@ pub(crate) struct Stop {
     pub(crate) cause: StopCause,
 }
 
-/// What a wait for a traced thread has found.
+/// The result of waiting for a traced thread.
 pub(super) enum Waited {
     Stopped(Stop),
     /// The thread has ended, or is not traced.
@@ -48,46 +49,48 @@ pub(super) enum Waited {
 #[derive(Clone, Copy)]
 pub(super) enum Resume {
     Freely,
-    /// Until it enters or leaves a system call.
+    /// Run until the thread enters or leaves a system call.
     ToCall,
     Untraced,
 }
 
-/// Traces a thread without stopping it. With `is_lasting`, also its end and the threads that it starts.
+/// Attaches to a thread without stopping it. With `is_lasting`, the kernel also reports when the thread exits, executes
+/// a program or starts a thread.
 pub(super) fn seize(tid: u32, is_lasting: bool) -> bool {
     let events = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT | libc::PTRACE_O_TRACEEXEC;
     let options = libc::PTRACE_O_TRACESYSGOOD | if is_lasting { events } else { 0 };
-    // SAFETY: this request takes a number.
+    // SAFETY: the data argument of `PTRACE_SEIZE` is an integer, not a pointer.
     unsafe { request(libc::PTRACE_SEIZE, tid, options as usize) }
 }
 
 /// Makes a traced thread stop. That interrupts its system call, as a signal does.
 pub(super) fn interrupt(tid: u32) -> bool {
-    // SAFETY: this request takes nothing.
+    // SAFETY: `PTRACE_INTERRUPT` ignores its data argument.
     unsafe { request(libc::PTRACE_INTERRUPT, tid, 0) }
 }
 
-/// Waits until a traced thread stops or ends. Fails if none is left, and when a signal handler has run.
+/// Waits until a traced thread stops or exits. Fails if no traced thread is left, or if a signal handler interrupts the
+/// wait.
 pub(super) fn wait() -> io::Result<Waited> {
     wait_for(-1, 0)?.ok_or_else(|| io::ErrorKind::Interrupted.into())
 }
 
-/// Returns what has happened to a thread, without waiting.
+/// Checks whether a thread has stopped or exited, without blocking.
 pub(super) fn poll(tid: u32) -> Option<Waited> {
     wait_for(tid.cast_signed(), libc::WNOHANG).unwrap_or(Some(Waited::Gone(tid)))
 }
 
-/// The stop in which a thread is, even if a wait has already reported it.
+/// Returns the current stop of a thread, even if a wait has already reported that stop.
 pub(super) fn current_stop(tid: u32) -> Option<Stop> {
     let info = signal_info(tid)?;
-    // For a stop that delivers no signal, the code is the status that a wait reports.
+    // For a stop that delivers no signal, `si_code` holds the status that `waitpid` would report.
     let is_event = info.si_code > 0xff || (info.si_signo, info.si_code) == (libc::SIGTRAP, AT_CALL);
     Some(Stop::new(tid, if is_event { info.si_code } else { info.si_signo }))
 }
 
 /// Whether `tid` is a thread of the process.
 pub(super) fn is_thread_of(pid: u32, tid: u32) -> bool {
-    // SAFETY: the call takes numbers, and signal 0 is not sent.
+    // SAFETY: `tgkill` takes only integers, and signal 0 only checks that the thread exists.
     let is_found = unsafe { libc::syscall(libc::SYS_tgkill, pid, tid, 0) == 0 };
     is_found || io::Error::last_os_error().raw_os_error() != Some(libc::ESRCH)
 }
@@ -117,15 +120,15 @@ impl Stop {
         Self { tid, cause }
     }
 
-    /// The address of the fault that raised the signal; `None` if a process has sent the signal, or the kernel names no
-    /// address, as when a handler finds no room on the stack.
+    /// Returns the address of the fault that raised the signal. Returns `None` if a process sent the signal, or if the
+    /// kernel reports no address, for example when the stack has no room for a signal handler.
     pub(crate) fn fault_address(&self) -> Option<u64> {
         let info = signal_info(self.tid).filter(|info| (1..libc::SI_KERNEL).contains(&info.si_code))?;
         // SAFETY: every field of the union is initialised, and is a number.
         Some(unsafe { info.si_addr() } as u64)
     }
 
-    /// The registers, and whether this thread has called for the exit of its process.
+    /// Returns the thread's registers, and whether the thread has called `exit_group` to end its process.
     pub(crate) fn registers(&self) -> Option<(FrameRegisters, bool)> {
         let snapshot = Snapshot::read(self.tid).ok()?;
         Some((snapshot.frame, snapshot.argument_of(libc::SYS_exit_group).is_some()))
@@ -139,13 +142,13 @@ impl Stop {
     /// At [`StopCause::Clone`]: the id of the new thread or process.
     pub(super) fn message(&self) -> Option<u32> {
         let mut message: libc::c_ulong = 0;
-        // SAFETY: the request writes a number of this type.
+        // SAFETY: `PTRACE_GETEVENTMSG` writes a `c_ulong`, which is the type of `message`.
         unsafe { request(libc::PTRACE_GETEVENTMSG, self.tid, (&raw mut message).expose_provenance()) }
             .then_some(message as u32)
     }
 
-    /// Lets the thread go on with what it would do without a tracer: it receives its signal, or stays in a job-control stop.
-    /// Returns false if the kernel refuses the request, as it does under a seccomp filter that was added later.
+    /// Resumes the thread as if it had no tracer: it receives its signal, or stays in a job-control stop. Returns false
+    /// if the kernel refuses the request, for example under a seccomp filter that was installed after attaching.
     pub(super) fn resume(self, how: Resume) -> bool {
         let how = match (how, self.cause) {
             (Resume::Untraced, _) => libc::PTRACE_DETACH,
@@ -154,7 +157,8 @@ impl Stop {
             (Resume::Freely, _) => libc::PTRACE_CONT,
         };
         let signal = if let StopCause::Signal(signal) = self.cause { signal } else { 0 };
-        // SAFETY: these requests take a number. They fail if the thread was killed meanwhile.
+        // SAFETY: the data argument of these requests is an integer. They fail harmlessly if the thread has been
+        // killed.
         let is_resumed = unsafe { request(how, self.tid, signal as usize) };
         is_resumed || io::Error::last_os_error().raw_os_error() == Some(libc::ESRCH)
     }
@@ -171,6 +175,6 @@ fn signal_info(tid: u32) -> Option<libc::siginfo_t> {
 /// # Safety
 /// If the request writes to `data`, that must be the address of a buffer of the right type.
 unsafe fn request(request: c_uint, tid: u32, data: usize) -> bool {
-    // SAFETY: as the caller promises.
+    // SAFETY: the caller guarantees that `data` is valid for the request.
     unsafe { libc::ptrace(request, tid, 0_usize, data) != -1 }
 }

@@ -15,9 +15,10 @@ const GENERAL_REGISTERS: usize = 1;
 pub(crate) struct Registers {
     pub(crate) pc: u64,
     pub(crate) sp: u64,
-    /// In the order of framehop: `rip`, `rsp`, `rbp`; or `lr`, `sp`, `fp`.
+    /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`, `sp`, `fp` on
+    /// aarch64.
     pub(crate) unwind: [u64; 3],
-    /// The futex for which the thread waits.
+    /// The address of the futex on which the thread is blocked, if any.
     pub(crate) futex: Option<u64>,
 }
 
@@ -27,7 +28,7 @@ impl Registers {
         [self.pc, self.sp, self.unwind[2], if cfg!(target_arch = "aarch64") { self.unwind[0] } else { 0 }]
     }
 
-    /// The registers of a thread that waits for nothing.
+    /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
     pub(crate) fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
         Self { pc, sp, unwind: [if cfg!(target_arch = "aarch64") { link } else { pc }, sp, frame], futex: None }
     }
@@ -36,23 +37,24 @@ impl Registers {
 #[derive(Default)]
 pub(super) struct Snapshot {
     pub(super) frame: FrameRegisters,
-    /// The number and the first argument of the system call in which the thread is.
+    /// The number and the first argument of the thread's current system call.
     call: [u64; 2],
 }
 
 impl Snapshot {
-    /// Reads a stopped thread that the caller traces.
+    /// Reads the registers of a stopped thread that the caller traces.
     pub(super) fn read(tid: u32) -> io::Result<Self> {
         let all = read_all(tid)?;
         #[cfg(target_arch = "x86_64")]
         let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
-        // Before the stop, the kernel has restored the first argument of a call that starts again.
+        // If the system call will be restarted, the kernel has restored its first argument before the stop.
         #[cfg(target_arch = "aarch64")]
         let (frame, call) = ([all.pc, all.sp, all.regs[29], all.regs[30]], [all.regs[8], all.regs[0]]);
         Ok(Self { frame, call })
     }
 
-    /// Reads the context of a signal handler. The kernel has prepared an interrupted call to start again.
+    /// Reads the registers from the context of a signal handler. By then, the kernel has set up an interrupted system
+    /// call to be restarted.
     pub(super) fn at_signal(context: &libc::ucontext_t) -> Self {
         #[cfg(target_arch = "x86_64")]
         let call = [libc::REG_RAX, libc::REG_RDI].map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
@@ -61,13 +63,14 @@ impl Snapshot {
         Self { frame: crash::registers(context), call }
     }
 
-    /// The first argument, if the thread is in this system call.
+    /// Returns the first argument of the system call `call`, if the thread is currently in that call.
     pub(super) fn argument_of(&self, call: libc::c_long) -> Option<u64> {
         (self.call[0].cast_signed() == call).then_some(self.call[1])
     }
 
     pub(super) fn for_unwinding(&self) -> Registers {
-        // On aarch64 the result of a finished call, a count or an error, has replaced the address.
+        // Ignore small and negative values: on aarch64, the result of a finished call (a count or an error) replaces
+        // the futex address.
         let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
         Registers { futex, ..Registers::at_crash(self.frame) }
     }
@@ -78,31 +81,32 @@ impl Snapshot {
 pub(super) struct Call(libc::user_regs_struct);
 
 impl Call {
-    /// Whether a tracer can make a finished call again. On aarch64 the result has replaced the first argument.
+    /// Whether a tracer can restart a finished system call. It cannot on aarch64, where the result overwrites the first
+    /// argument.
     pub(super) const CAN_REPEAT: bool = cfg!(target_arch = "x86_64");
 
     pub(super) fn read(tid: u32) -> Option<Self> {
         read_all(tid).ok().map(Self)
     }
 
-    /// Gives the stopped thread these registers. Has no effect if it was killed meanwhile.
+    /// Writes these registers to the stopped thread. Has no effect if the thread has been killed.
     pub(super) fn write(mut self, tid: u32) {
         let mut vector = libc::iovec { iov_base: (&raw mut self.0).cast(), iov_len: size_of_val(&self.0) };
-        // SAFETY: the kernel reads at most as many bytes as the vector says.
+        // SAFETY: the kernel reads at most `iov_len` bytes, which is the size of the register struct.
         unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) };
     }
 }
 
 #[cfg(target_arch = "x86_64")]
 impl Call {
-    /// Negative outside of a system call.
+    /// Returns the system call number, or a negative value if the thread is not in a system call.
     pub(super) fn number(&self) -> i64 {
         // The instruction `syscall` leaves its return address in `rcx`. The kernel changes `rip` when it prepares a restart or
         // a handler, and `rax` then holds no result, although `orig_rax` still names the call.
         if self.0.rip == self.0.rcx { self.0.orig_rax.cast_signed() } else { -1 }
     }
 
-    /// The instruction and the stack pointer.
+    /// Returns the instruction pointer and the stack pointer.
     pub(super) fn place(&self) -> [u64; 2] {
         [self.0.rip, self.0.rsp]
     }
@@ -120,7 +124,7 @@ impl Call {
         Self(libc::user_regs_struct { rax: result.cast_unsigned(), ..self.0 })
     }
 
-    /// The same call for what follows the first `done` bytes of its buffer.
+    /// Returns the same call with its buffer advanced past the first `done` bytes.
     pub(super) fn after(self, done: u64) -> Self {
         Self(libc::user_regs_struct { rsi: self.0.rsi + done, rdx: self.0.rdx - done, ..self.0 })
     }
@@ -166,7 +170,7 @@ fn read_all(tid: u32) -> io::Result<libc::user_regs_struct> {
     // SAFETY: zeroes are valid registers.
     let mut all: libc::user_regs_struct = unsafe { std::mem::zeroed() };
     let mut vector = libc::iovec { iov_base: (&raw mut all).cast(), iov_len: size_of_val(&all) };
-    // SAFETY: the kernel writes at most as many bytes as the vector says.
+    // SAFETY: the kernel writes at most `iov_len` bytes, which is the size of the register struct.
     match unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, GENERAL_REGISTERS, &raw mut vector) } {
         -1 => Err(io::Error::last_os_error()),
         _ => Ok(all),

@@ -9,40 +9,44 @@ use crate::os::linux::crash::CRASH_SIGNALS;
 use crate::os::unix::crash_notice::FrameRegisters;
 use crate::os::unix::find;
 
-/// Bytes that each frame has, and their offset in it: the segment registers of 64-bit code.
+/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the segment registers of
+/// 64-bit code.
 #[cfg(target_arch = "x86_64")]
 const MARK: (u64, usize) = (0x002b_0000_0000_0033, 184);
-/// Bytes that each frame has, and their offset in it: the header of the floating-point registers.
+/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the header of the
+/// floating-point registers.
 #[cfg(target_arch = "aarch64")]
 const MARK: (u64, usize) = (0x0000_0210_4650_8001, 592);
 
-/// The machine code of the call `rt_sigreturn`, to which every handler returns.
+/// The machine code that calls `rt_sigreturn`. Every signal handler returns to this code.
 #[cfg(target_arch = "x86_64")]
 const RETURNS: &[&[u8]] = &[b"\x48\xc7\xc0\x0f\0\0\0\x0f\x05", b"\xb8\x0f\0\0\0\x0f\x05"];
 #[cfg(target_arch = "aarch64")]
 const RETURNS: &[&[u8]] = &[b"\x68\x11\x80\xd2\x01\0\0\xd4"];
 
-/// A frame in a copy of a stack. It stays in memory when its handler has returned, so it alone proves nothing.
+/// A signal frame found in a copy of a stack. A frame stays in memory after its handler has returned, so finding one
+/// does not prove that the handler is still running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SignalFrame {
     /// The stack pointer when the handler returns.
     pub(crate) address: u64,
     /// The registers of the code that the signal has interrupted.
     pub(crate) registers: FrameRegisters,
-    /// The address of the access, if a fault has raised the signal.
+    /// The faulting memory address, if a fault raised the signal.
     pub(crate) fault_address: Option<u64>,
     /// The alternate signal stack of the thread; empty if it has none.
     pub(crate) alternate_stack: Range<u64>,
-    /// All general registers. They tell apart two faults of one instruction.
+    /// All general-purpose registers. They distinguish two faults at the same instruction.
     general: Vec<u8>,
-    /// The signals that were blocked before.
+    /// The signals that were blocked before the handler was called.
     blocked: u64,
     /// The signal, if the frame shows it. The kernel stores its number only for a handler with `SA_SIGINFO`.
     signal: Option<c_int>,
 }
 
 impl SignalFrame {
-    /// The frames in the stack of thread `tid`, which was copied from the address `start` on. The innermost is the first.
+    /// Finds all signal frames in `stack`, innermost first. `stack` is a copy of the stack of thread `tid`, beginning
+    /// at address `start`.
     pub(crate) fn all(tid: u32, start: u64, stack: &[u8]) -> Vec<Self> {
         let (mut frames, mut from) = (Vec::new(), MARK.1);
         while let Some(at) = stack.get(from..).and_then(|rest| find(rest, &MARK.0.to_ne_bytes())) {
@@ -53,7 +57,7 @@ impl SignalFrame {
         frames
     }
 
-    /// The signal of the frame, if it is one of a crash. The thread blocks the signals `blocked` now.
+    /// Returns the frame's signal if it is a crash signal. `blocked` is the thread's current signal mask.
     pub(crate) fn crash_signal(&self, blocked: u64) -> Option<c_int> {
         // By default, the kernel blocks only the signal itself while its handler runs.
         let by_mask = CRASH_SIGNALS.into_iter().find(|signal| blocked & !self.blocked == set_of(&[*signal]));
@@ -67,11 +71,13 @@ impl SignalFrame {
         const RESUME_FLAG: u64 = 1 << 16;
         let register = |at: c_int| word(bytes, 40 + 8 * at as usize);
         let (blocked, floats, info) = (word(bytes, 296)?, word(bytes, 224)?, Info::parse(bytes.get(304..)?)?);
-        // The floating-point registers follow the frame. A copy that a handler has made points elsewhere.
+        // In a real frame, the floating-point registers follow directly. This rejects a copy made by a handler, whose
+        // pointer to them leads elsewhere.
         if register(REG_OLDMASK)? != blocked || floats.wrapping_sub(address) > 1024 {
             return None;
         }
-        // The number of the trap and its address stay those of the thread's latest fault, whatever the signal is.
+        // The trap number and address always describe the thread's latest fault, even for an unrelated signal. So trust
+        // them only if the resume flag is set.
         let (trap, accessed) =
             ((register(REG_EFL)? & RESUME_FLAG != 0).then_some(register(REG_TRAPNO)?), register(REG_CR2)?);
         let pc = register(REG_RIP)?;
@@ -124,12 +130,12 @@ struct Info {
 
 impl Info {
     fn parse(bytes: &[u8]) -> Option<Self> {
-        // The error number follows the signal, and is 0.
+        // This word holds the signal number followed by `si_errno`, which is 0.
         let signal = c_int::try_from(word(bytes, 0)?).unwrap_or_default();
         Some(Self { signal, code: word(bytes, 8)? as c_int, address: word(bytes, 16)? })
     }
 
-    /// The signal, if a process has sent it. The id of that process is in place of the address.
+    /// Returns the signal if a process sent it. In that case, the address field holds the sender's pid.
     fn sent(&self) -> Option<c_int> {
         /// The kernel's limit for process ids.
         const PIDS: u32 = 1 << 22;

@@ -1,10 +1,10 @@
-//! What the kernel knows about a TCP connection.
+//! Reads the kernel's statistics for a TCP connection.
 
 use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
-/// Fields of `struct tcp_info` in `linux/tcp.h`, counted in words of 4 bytes. The C library's struct lacks the later ones.
+/// Field offsets in `struct tcp_info` of `linux/tcp.h`, in 4-byte words. The C library's struct lacks the later fields.
 const STATE: usize = 0;
 const LAST_DATA_SENT: usize = 11;
 const LAST_DATA_RECEIVED: usize = 13;
@@ -18,7 +18,7 @@ const BYTES_REPEATED: usize = 52;
 
 const ESTABLISHED: u8 = 1;
 
-/// The data of one direction, since the connection began.
+/// The traffic in one direction of a connection, counted since the connection was opened.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Flow {
     pub(crate) bytes: u64,
@@ -29,17 +29,17 @@ pub(crate) struct Flow {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TcpCounters {
-    /// Without retransmissions.
+    /// The data that was sent, not counting retransmissions.
     pub(crate) sent: Flow,
     pub(crate) received: Flow,
     /// The time since the last acknowledgement arrived, with or without data.
     pub(crate) ack_age: Duration,
-    /// Whether the socket is in the kernel's "ping-pong" mode. It enters that when it sends data soon after it has received
-    /// some, and leaves it when a delayed acknowledgement finds no data to travel with.
+    /// Whether the socket is in the kernel's "ping-pong" mode. A socket enters this mode when it sends data soon after
+    /// receiving data. It leaves the mode when a delayed acknowledgement has to be sent without data.
     pub(crate) has_replied: bool,
 }
 
-/// `None` for any descriptor but an established TCP connection.
+/// Returns the counters of an established TCP connection, or `None` for any other descriptor.
 pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
     let info: [u32; BYTES_REPEATED + 2] = option(descriptor, libc::TCP_INFO)?;
     if info[STATE].to_ne_bytes()[0] != ESTABLISHED {
@@ -66,15 +66,16 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
 fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
     let mut value = [0; WORDS];
     let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
-    // SAFETY: the kernel writes at most `size` bytes. The call changes nothing, so the descriptor may be closed or reused.
+    // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the descriptor has been
+    // closed or reused.
     let status =
         unsafe { libc::getsockopt(descriptor, libc::IPPROTO_TCP, name, value.as_mut_ptr().cast(), &raw mut size) };
     (status == 0).then_some(value)
 }
 
-/// The local and the remote address of a connected socket, in whichever network namespace.
+/// Returns the local and the remote address of a connected socket. The socket may be in any network namespace.
 pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, SocketAddr)> {
-    // SAFETY: the calls change nothing, so the descriptor may be closed or reused.
+    // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or reused.
     let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
     let socket = socket2::SockRef::from(&descriptor);
     Some((socket.local_addr().ok()?.as_socket()?, socket.peer_addr().ok()?.as_socket()?))

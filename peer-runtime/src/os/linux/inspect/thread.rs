@@ -1,4 +1,4 @@
-//! What the kernel tells about a thread of another process without stopping it.
+//! Reads the state of another process's thread without stopping the thread.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -18,7 +18,7 @@ impl ThreadStatus {
     pub(crate) fn read(tid: u32) -> Option<Self> {
         let mut bytes = Vec::with_capacity(4 << 10);
         File::open(format!("/proc/{tid}/status")).ok()?.read_to_end(&mut bytes).ok()?;
-        // The name of a thread may have any bytes.
+        // A thread name may contain invalid UTF-8.
         Some(Self(String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into())))
     }
 
@@ -31,12 +31,12 @@ impl ThreadStatus {
         self.blocked() & set_of(signals) != 0
     }
 
-    /// Whether its process has a handler for one of these signals.
+    /// Whether the thread's process has a handler for any of these signals.
     pub(crate) fn catches_any(&self, signals: &[c_int]) -> bool {
         self.signals("\nSigCgt:\t") & set_of(signals) != 0
     }
 
-    /// Whether `signal` has no effect on its process.
+    /// Whether the thread's process ignores `signal`, explicitly or by default.
     pub(crate) fn ignores(&self, signal: c_int) -> bool {
         if IGNORED_BY_DEFAULT.contains(&signal) {
             !self.catches_any(&[signal])
@@ -45,17 +45,17 @@ impl ThreadStatus {
         }
     }
 
-    /// Whether it waits in a system call that a signal interrupts.
+    /// Whether the thread is blocked in a system call that a signal can interrupt.
     pub(super) fn is_asleep(&self) -> bool {
         self.0.contains("\nState:\tS")
     }
 
-    /// Whether it waits in the kernel where no signal interrupts it, as it does for a disk.
+    /// Whether the thread is in an uninterruptible wait in the kernel, such as for disk I/O.
     pub(crate) fn is_uninterruptible(&self) -> bool {
         self.0.contains("\nState:\tD")
     }
 
-    /// How often it has given up its processor to wait.
+    /// Returns the thread's number of voluntary context switches.
     pub(super) fn waits(&self) -> Option<u64> {
         self.0.rsplit_once("\nvoluntary_ctxt_switches:\t")?.1.lines().next()?.parse().ok()
     }
@@ -70,15 +70,15 @@ pub(super) fn set_of(signals: &[c_int]) -> u64 {
     signals.iter().fold(0, |set, signal| set | 1 << (signal - 1))
 }
 
-/// The program counter and the stack pointer of a thread that waits or is stopped; its other registers are 0. Returns
-/// `None` if it runs or has ended.
+/// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other registers set to 0.
+/// Returns `None` if the thread is running or has exited.
 pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
     let line = fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?;
     let mut last = line.trim_end().rsplit(' ').map(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok());
     Some([last.next()??, last.next()??, 0, 0])
 }
 
-/// Copies `size` bytes of the memory of a thread's process, or as many as are readable from `address` on.
+/// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable memory.
 pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
     let mut bytes = Vec::<u8>::with_capacity(size);
     let here = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: size };

@@ -1,6 +1,6 @@
-//! Traces the threads of a process: for as long as it lives, or for one look at their registers.
+//! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers.
 //!
-//! The kernel takes requests only from the thread that has attached, so each [`Session`] has a thread of its own.
+//! The kernel accepts ptrace requests only from the thread that attached, so each [`Session`] has its own thread.
 
 mod alarm;
 mod blocking;
@@ -32,8 +32,8 @@ pub(crate) struct Tracer {
 }
 
 impl Tracer {
-    /// Traces a process that SIGSTOP holds, and calls `observe` whenever one of its threads stops. Tracing ends when that
-    /// returns false. Returns `None` if the kernel refuses to trace the process.
+    /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
+    /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
     pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Arc<Self>> {
         Self::begin(pid, None, Box::new(observe))
     }
@@ -83,11 +83,11 @@ impl Tracer {
     }
 }
 
-/// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Leaves out the threads
-/// that have ended, that the kernel refuses to trace, and that do not stop within `limit` because they wait for a disk
-/// or a processor.
+/// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Omits threads
+/// that have exited, threads that the kernel refuses to trace, and threads that do not stop within `limit` because they
+/// are waiting for a disk or a processor.
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
-    // The id of an ended process may have been reused, so the newest tracer counts.
+    // The pid of an exited process may have been reused, so use the newest tracer with this pid.
     let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);
     tracer.and_then(|tracer| tracer.halt(tids, limit)).or_else(|| {
         let (request, answer) = HaltRequest::new(tids, limit);

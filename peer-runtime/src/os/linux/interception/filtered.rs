@@ -1,4 +1,5 @@
-//! Only a process itself can install its filter. It sends the listener to a socket of its origin.
+//! A process can install a seccomp filter only on itself. So the new process installs the filter, and sends the
+//! listener descriptor to a socket of its origin.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -18,7 +19,7 @@ use crate::os::linux::disk;
 use crate::os::linux::seccomp::{Filter, Listener};
 use crate::os::unix::Intercept;
 
-/// The keeper's side.
+/// The keeper's side of the handover: the filter to install, and the connection on which the listener is sent.
 pub(crate) struct Interception {
     filter: Filter,
     origin: UnixStream,
@@ -42,7 +43,7 @@ impl Interception {
     }
 }
 
-/// The origin's side.
+/// The origin's side of the handover: the socket on which the seccomp listener arrives.
 pub(crate) struct ListenerInbox {
     socket: UnixListener,
     pub(crate) name: Vec<u8>,
@@ -56,7 +57,8 @@ impl ListenerInbox {
         Ok(Self { socket, name })
     }
 
-    /// Takes the listener after the spawn. If a lost keeper made a first attempt, the last one counts.
+    /// Receives the seccomp listener after the spawn. If a keeper was lost after an earlier spawn attempt, several
+    /// listeners may have arrived, and the last one is used.
     pub(crate) fn take(self) -> io::Result<Listener> {
         let listener = self.socket.incoming().map_while(Result::ok).filter_map(receive).last();
         listener.ok_or_else(|| io::Error::other("its seccomp listener did not arrive; raise `ulimit -n`"))

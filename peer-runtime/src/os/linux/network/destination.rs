@@ -6,11 +6,12 @@ use std::ffi::{c_long, c_void};
 use std::mem::offset_of;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// The most bytes of an address that the kernel takes.
+/// The maximum size of a socket address that the kernel accepts, in bytes.
 const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_storage>();
 
-/// `read` fills a buffer from the memory of the caller, if it can. `None` also if the kernel will refuse the address, so
-/// that the caller gets the kernel's error.
+/// Returns the IPv4 address that a system call refers to. `read` fills a buffer from the caller's memory, and returns
+/// whether it succeeded. Also returns `None` for an address that the kernel will reject, so that the caller gets the
+/// kernel's error.
 pub(super) fn of(call: c_long, args: [u64; 6], read: impl Fn(u64, &mut [u8]) -> bool) -> Option<Ipv4Addr> {
     let (at, length) = match call {
         libc::SYS_connect | libc::SYS_bind => (args[1], args[2] as u32),
@@ -20,7 +21,7 @@ pub(super) fn of(call: c_long, args: [u64; 6], read: impl Fn(u64, &mut [u8]) -> 
             let mut header = [0; size_of::<libc::msghdr>()];
             read(args[1], &mut header).then_some(())?;
             let length = i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
-            // Only in a message does the kernel cut a longer address.
+            // The kernel truncates an oversized address only in a `msghdr`, so do the same here.
             (u64::from_ne_bytes(*header.first_chunk()?), u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32))
         }
     };
@@ -45,12 +46,12 @@ fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
 pub(super) fn read_thread(tid: u32, at: u64, bytes: &mut [u8]) -> bool {
     let here = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
     let there = libc::iovec { iov_base: at as *mut c_void, iov_len: bytes.len() };
-    // SAFETY: the kernel writes at most the length of `bytes` here, and checks the other address.
+    // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the remote address.
     let read = unsafe { libc::process_vm_readv(tid as libc::pid_t, &raw const here, 1, &raw const there, 1, 0) };
     usize::try_from(read) == Ok(bytes.len())
 }
 
-/// Reads up to a page of this process, also where a sandbox forbids `process_vm_readv`. Changes `errno`.
+/// Reads up to one page of this process's memory, even in a sandbox that forbids `process_vm_readv`. Changes `errno`.
 ///
 /// # Safety
 /// No other thread may unmap or write the memory meanwhile.
@@ -59,7 +60,8 @@ pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     /// The size of the kernel's set of signals.
     const WORD: u64 = 8;
     let is_readable = |at: u64| {
-        // SAFETY: the kernel copies the set, and then refuses the invalid operation. So the call changes nothing.
+        // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid operation `-1`. So the
+        // call only tests readability and changes nothing.
         let result = unsafe { libc::syscall(libc::SYS_rt_sigprocmask, -1_i64, at - at % WORD, 0_usize, WORD) };
         at >= WORD && result < 0 && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL)
     };
@@ -67,7 +69,8 @@ pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     if !is_readable(at) || !last.is_some_and(is_readable) {
         return false;
     }
-    // SAFETY: the bytes lie in the pages of the first and the last one, and the kernel has just read both pages.
+    // SAFETY: the range spans at most the pages of its first and its last byte, and the kernel has just read from both
+    // pages.
     unsafe { bytes.as_mut_ptr().copy_from(at as *const u8, bytes.len()) };
     true
 }

@@ -17,22 +17,25 @@ use super::refusal::of_namespaces;
 use super::tcp_table;
 
 const LOOPBACK: u32 = 1;
-/// The index of `eth0`, above those of the tunnel devices that some kernels put into every namespace.
+/// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every
+/// namespace.
 const ETH0: u32 = 100;
-/// The user that root is inside. Some servers refuse to run as root, which could also undo faults.
+/// The id to which root is mapped inside the user namespace. Some servers refuse to run as root, and root could undo
+/// injected faults.
 const NOBODY: u32 = 65_534;
-/// How many bytes a cable holds for a switch that is late. `net.core.rmem_max` may allow fewer.
+/// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may impose a lower
+/// limit.
 const BACKLOG: usize = 4 << 20;
 const PACKET_VNET_HDR: c_int = 15;
 const PACKET_QDISC_BYPASS: c_int = 20;
 
-/// The namespaces last as long as this process, or a process in them.
+/// The namespaces of one test network. They exist as long as this process or any process inside them.
 pub(crate) struct Fabric {
-    /// The network namespace with the near ends of all cables.
+    /// The network namespace that holds the switch's end of every cable.
     hub: File,
     netlink: Netlink,
     mac: [u8; 6],
-    /// By the last byte of the address.
+    /// The hosts, keyed by the last byte of their IP address.
     hosts: BTreeMap<u8, Host>,
 }
 
@@ -44,8 +47,8 @@ struct Host {
 }
 
 impl Fabric {
-    /// Moves this process, which must have one thread, into new namespaces. There, `/etc/hosts` begins with `names`,
-    /// and every host has the address `mac`.
+    /// Moves this process, which must be single-threaded, into new namespaces. Inside them, `/etc/hosts` begins with
+    /// `names`, and every host has the MAC address `mac`.
     pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
         let limit = rustix::process::getrlimit(Resource::Nofile);
         rustix::process::setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
@@ -63,7 +66,7 @@ impl Fabric {
 
     fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<Host> {
         enter(&self.hub)?;
-        // With a protocol, its `bind` would wait for an RCU grace period.
+        // Create the socket without a protocol. Otherwise its later `bind` would wait for an RCU grace period.
         let cable = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
         let (network, netlink) = new_network()?;
         unshare(libc::CLONE_NEWUTS)?;
@@ -78,7 +81,7 @@ impl Fabric {
         Ok(Host { network, name: File::open("/proc/self/ns/uts")?, netlink, cable })
     }
 
-    /// The paths by which another process joins a host, in this order.
+    /// Returns the paths of the namespaces that a process must enter to join a host, in the order of entering.
     pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
         let Host { network, name, .. } = &self.hosts[&host];
         let [network, name] = [network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
@@ -98,12 +101,12 @@ impl Fabric {
         }
     }
 
-    /// Sets whether a host sends frames of at most 1,500 bytes, in place of 64 KiB.
+    /// Sets whether a host sends frames of at most 1,500 bytes, instead of up to 64 KiB.
     pub(crate) fn set_small_frames(&self, host: u8, is_small: bool) -> io::Result<()> {
         self.hosts[&host].netlink.set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
     }
 
-    /// Creates a socket of a host from the arguments of `socket(2)`. `mark` identifies its network.
+    /// Creates a socket in a host's namespace, from the arguments of `socket(2)`. `mark` identifies the test network.
     pub(crate) fn socket(&self, host: u8, [domain, kind, protocol]: [i32; 3], mark: u32) -> io::Result<OwnedFd> {
         enter(&self.hosts[&host].network)?;
         let socket = Socket::new(domain.into(), kind.into(), Some(protocol.into()))?;
@@ -126,10 +129,10 @@ fn become_owner() -> io::Result<()> {
     fs::write("/proc/self/gid_map", group)
 }
 
-/// Covers `/etc/hosts` with a file in memory, in a new mount namespace.
+/// Mounts an in-memory file over `/etc/hosts`, in a new mount namespace.
 fn add_names(names: &str) -> io::Result<()> {
     unshare(libc::CLONE_NEWNS)?;
-    // A minimal container may have no such file. Addresses work without it.
+    // A minimal container may have no `/etc/hosts`. Numeric addresses still work without it.
     let Ok(known) = fs::read("/etc/hosts") else { return Ok(()) };
     rustix::mount::mount("peer", "/dev", "tmpfs", MountFlags::empty(), None)?;
     fs::write("/dev/hosts", [names.as_bytes(), &known].concat())?;
@@ -142,16 +145,18 @@ fn new_network() -> io::Result<(File, Netlink)> {
     // These fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-    // A reset needs an answer to its SYN, even just after a keepalive probe.
+    // Turn off rate limiting: resetting a connection needs the answer to an injected SYN, even right after a keepalive
+    // probe.
     let _ = fs::write("/proc/sys/net/ipv4/tcp_invalid_ratelimit", "0");
     Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
 }
 
-/// Binds a packet socket to the near end of a cable.
+/// Binds a packet socket to the switch's end of a cable.
 fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
-    // A veth leaves checksums and segmentation undone. This header passes that state on.
+    // A veth device defers checksums and segmentation. The `virtio_net_hdr` tells the receiver which of this work is
+    // still pending.
     set_option(cable, libc::SOL_PACKET, PACKET_VNET_HDR, &1_i32.to_ne_bytes())?;
-    // The queue of the interface drops frames until the kernel has noticed the carrier.
+    // Bypass the interface's queue, which drops frames until the kernel has detected the carrier.
     set_option(cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, &1_i32.to_ne_bytes())?;
     cable.set_recv_buffer_size(BACKLOG)?;
     cable.set_send_buffer_size(BACKLOG)?;

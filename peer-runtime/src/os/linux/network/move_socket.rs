@@ -1,4 +1,4 @@
-//! Puts a socket of another network namespace in the place of an unconnected one.
+//! Replaces an unconnected socket with a socket from another network namespace.
 
 use std::ffi::c_int;
 use std::fs;
@@ -31,7 +31,8 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
             changed.map_or(Ok(()), |value| set_option(new, level, name, &value))?;
         }
     }
-    // The kernel doubles these values, and no longer tunes a size that was set.
+    // Copy a buffer size only if it was changed, since setting it turns off automatic tuning. Halve it, because the
+    // kernel doubles the value that is set.
     if old.recv_buffer_size()? != new.recv_buffer_size()? {
         new.set_recv_buffer_size(old.recv_buffer_size()? / 2)?;
     }
@@ -39,7 +40,7 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
         new.set_send_buffer_size(old.send_buffer_size()? / 2)?;
     }
     let Some(local) = old.local_addr()?.as_socket().filter(|local| local.port() != 0) else { return Ok(()) };
-    // The kernel may have chosen the same port for a socket that has moved earlier.
+    // Fall back to any free port: the kernel may have assigned the same port to a socket that was moved earlier.
     new.bind(&local.into()).or_else(|_| new.bind(&SocketAddr::new(local.ip(), 0).into()))
 }
 
@@ -48,7 +49,8 @@ pub(super) fn replace_own(fd: RawFd, new: &Socket) -> io::Result<()> {
     if new.r#type()? == Type::STREAM {
         return overwrite(fd, new);
     }
-    // By its first datagram, a socket may have clones, and a runtime may watch it.
+    // By the time a socket sends its first datagram, it may have duplicates and epoll registrations. Update all of
+    // them.
     let old = fs::read_link(format!("/proc/self/fd/{fd}"))?;
     let entries = fs::read_dir("/proc/self/fd")?.flatten();
     let open: Vec<(RawFd, PathBuf)> =
@@ -58,16 +60,17 @@ pub(super) fn replace_own(fd: RawFd, new: &Socket) -> io::Result<()> {
         let watches: Vec<_> = epolls.clone().filter_map(|(epoll, _)| watch_of(*epoll, *clone)).collect();
         overwrite(*clone, new)?;
         for (epoll, mut event) in watches {
-            // SAFETY: the kernel reads one event. It refuses a second descriptor of the same epoll instance.
+            // SAFETY: the kernel only reads `event`. If two descriptors refer to the same epoll instance, it rejects
+            // the second registration.
             unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_ADD, *clone, &raw mut event) };
         }
     }
     Ok(())
 }
 
-/// Removes `fd` from an epoll instance. Returns the instance, and how it watched `fd`.
+/// Removes `fd` from an epoll instance. Returns the instance and the event with which `fd` was registered.
 fn watch_of(epoll: RawFd, fd: RawFd) -> Option<(OwnedFd, libc::epoll_event)> {
-    // Another thread may close the original.
+    // Work on a duplicate, since another thread may close the original descriptor.
     let epoll = duplicate(epoll)?;
     let entries = fs::read_to_string(format!("/proc/self/fdinfo/{}", epoll.as_raw_fd())).ok()?;
     let event = entries.lines().find_map(|line| match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
@@ -79,7 +82,8 @@ fn watch_of(epoll: RawFd, fd: RawFd) -> Option<(OwnedFd, libc::epoll_event)> {
         }
         _ => None,
     })?;
-    // SAFETY: this request takes no event. It fails if the entry belongs to an earlier file with this number.
+    // SAFETY: `EPOLL_CTL_DEL` needs no event. It fails if the registration belongs to an earlier file with the same
+    // descriptor number.
     let removed = unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_DEL, fd, std::ptr::null_mut()) };
     (removed == 0).then_some((epoll, event))
 }

@@ -10,7 +10,7 @@ const VETH_INFO_PEER: u16 = 1;
 const HEADER: usize = size_of::<libc::nlmsghdr>();
 const UP: u32 = libc::IFF_UP as u32;
 
-/// Configures the network namespace in which it was opened.
+/// A netlink socket. Its requests configure the network namespace in which it was opened.
 pub(super) struct Netlink(OwnedFd);
 
 impl Netlink {
@@ -18,7 +18,8 @@ impl Netlink {
         Ok(Self(rustix::net::socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, None)?))
     }
 
-    /// Adds a veth pair: the interface `near` here, and `far` in `namespace`, as `eth0` without ARP.
+    /// Adds a veth pair. The end with index `near` stays in this namespace. The end with index `far` becomes `eth0` in
+    /// `namespace`, with ARP turned off.
     pub(super) fn add_cable(&self, near: u32, far: u32, mac: [u8; 6], namespace: &impl AsRawFd) -> io::Result<()> {
         let far_end = [
             link(far, libc::IFF_NOARP as u32),

@@ -10,7 +10,7 @@ use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
 };
 
-/// Sends one byte with the socket.
+/// Sends the descriptor `socket` over a Unix socket, attached to a single data byte.
 pub(crate) fn send_socket(over: &UnixStream, socket: &OwnedFd) -> io::Result<()> {
     let (mut space, sockets) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [socket.as_fd()]);
     let mut control = SendAncillaryBuffer::new(&mut space);
@@ -19,7 +19,7 @@ pub(crate) fn send_socket(over: &UnixStream, socket: &OwnedFd) -> io::Result<()>
     Ok(())
 }
 
-/// Returns `None` if this process has reached its limit of open files.
+/// Receives a socket descriptor. Returns `None` if this process has reached its limit of open files.
 pub(crate) fn receive_socket(over: &UnixStream) -> io::Result<Option<OwnedFd>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);

@@ -1,7 +1,8 @@
 //! Moves a socket into a test network when it first uses an address of that network.
 //!
-//! The address alone decides, so any number of tests can share a thread. A seccomp filter reports the calls of a test's
-//! threads and child processes. Older threads cannot get that filter, so `wrappers` reports their calls.
+//! Only the address determines the network, so any number of tests can share a thread. A seccomp filter reports the
+//! system calls of a test's threads and child processes. Threads that already existed cannot get the filter, so
+//! `wrappers` reports their calls.
 
 use std::ffi::c_int;
 use std::net::Ipv4Addr;
@@ -17,13 +18,14 @@ use super::{destination, move_socket, refusal};
 use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
 use crate::util::threads;
 
-/// The mark of the sockets in the network that has this address, if one has it. It must not allocate or take a lock.
+/// Returns the socket mark of the network that contains an address, if any. The function must not allocate or take a
+/// lock.
 type MarkOf = fn(Ipv4Addr) -> Option<u32>;
 /// Creates a socket in the network of this address, from the arguments of `socket(2)`.
 type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
 
 struct Router {
-    /// A forked child must not use the networks of its parent.
+    /// The pid of the process that owns the networks. A forked child must not use its parent's networks.
     pid: u32,
     mark_of: MarkOf,
     socket_in: SocketIn,
@@ -31,20 +33,22 @@ struct Router {
 
 static ROUTER: OnceLock<Router> = OnceLock::new();
 
-/// Redirects the functions of the C library on all threads of this process.
+/// Redirects the socket calls that any thread of this process makes through the C library.
 pub(crate) fn redirect_process(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
     ROUTER.get_or_init(|| Router { pid: std::process::id(), mark_of, socket_in });
     Ok(())
 }
 
-/// Redirects every call with an address, on this thread and its future threads and children.
+/// Redirects every socket call that has an address, on this thread and on the threads and children that it starts
+/// later.
 pub(crate) fn redirect_thread() -> io::Result<()> {
     // SAFETY: the descriptor is invalid, so the kernel reads nothing.
     if unsafe { libc::syscall(libc::SYS_connect, probe(), 0_usize, 0_usize) } == 0 {
         return Ok(());
     }
     let (sender, installed) = mpsc::channel();
-    // Starts first, so that it does not inherit the filter. It ends with the last thread that has the filter.
+    // Start the serving thread before installing the filter, so that it does not inherit the filter. It exits after the
+    // last filtered thread has exited.
     threads::spawn("peer-sockets", move || installed.into_iter().for_each(|listener| serve(&listener)))?;
     let always = [libc::SYS_connect, libc::SYS_bind, libc::SYS_sendmsg, libc::SYS_sendmmsg].map(Rule::always);
     // `send` is `sendto` with an address of length 0.
@@ -52,7 +56,8 @@ pub(crate) fn redirect_thread() -> io::Result<()> {
     sender.send(filter.install().map_err(|error| refusal::of_filter(&error))?).map_err(io::Error::other)
 }
 
-/// The descriptor of a `connect` that succeeds only on a thread that has the filter.
+/// Returns an invalid descriptor that detects the filter: a `connect` on it succeeds only on a thread that has the
+/// filter.
 fn probe() -> RawFd {
     RawFd::MIN + std::process::id() as RawFd
 }
@@ -77,7 +82,7 @@ fn errno(error: &io::Error) -> Errno {
     Errno::from_io_error(error).unwrap_or(Errno::NETUNREACH)
 }
 
-/// The way to an address in a test network.
+/// An address in a test network, with the data needed to move a socket into that network.
 struct Route {
     ip: Ipv4Addr,
     mark: u32,
@@ -90,14 +95,16 @@ impl Route {
         Some(Self { ip, mark: (router.mark_of)(ip)?, socket_in: router.socket_in })
     }
 
-    /// A socket like `old` in the network. `None` if `old` is there already, or if the kernel will refuse the call.
+    /// Creates a socket in the test network with the same settings as `old`. Returns `None` if `old` is already in that
+    /// network, or if the kernel will reject the call.
     fn replacement(&self, old: &Socket) -> io::Result<Option<Socket>> {
         let (domain, kind) = (old.domain()?, old.r#type()?);
         let is_in_use = kind == Type::STREAM && (old.peer_addr().is_ok() || old.is_listener()?);
         if old.mark()? == self.mark || is_in_use || ![Domain::IPV4, Domain::IPV6].contains(&domain) {
             return Ok(None);
         }
-        // A socket that is bound to an address, or has moved before, serves something else.
+        // A socket that is bound to a specific address, or was already moved to another network, is in use elsewhere
+        // and must not be moved.
         if old.mark()? != 0 || old.local_addr()?.as_socket().is_some_and(|local| !local.ip().is_unspecified()) {
             return Err(Errno::NETUNREACH.into());
         }
@@ -106,17 +113,17 @@ impl Route {
         move_socket::imitate(old, &new).map(|()| Some(new))
     }
 
-    /// Moves the socket `fd` of this process.
+    /// Moves the socket `fd` of this process into the test network.
     fn take_own(&self, fd: RawFd) -> io::Result<()> {
         if fd < 0 {
             return Ok(());
         }
-        // SAFETY: its owner waits in a call with it.
+        // SAFETY: the descriptor stays open, because its owner is blocked in a call that uses it.
         let old = unsafe { BorrowedFd::borrow_raw(fd) };
         self.replacement(&SockRef::from(&old))?.map_or(Ok(()), |new| move_socket::replace_own(fd, &new))
     }
 
-    /// Moves the socket of a suspended call.
+    /// Moves the socket of a suspended system call into the test network.
     fn take(&self, listener: &Listener, call: &Notification) -> io::Result<()> {
         let (tid, fd) = (call.tid, call.args[0] as RawFd);
         if fs::exists(format!("/proc/self/task/{tid}"))? {
@@ -136,16 +143,16 @@ fn field(path: &str, name: &str, radix: u32) -> io::Result<i32> {
     fs::read_to_string(path)?.lines().find_map(number).ok_or_else(|| Errno::SRCH.into())
 }
 
-/// Whether this process has had a network.
+/// Whether this process has ever created a test network.
 #[cfg(not(test))]
 pub(super) fn is_active() -> bool {
     ROUTER.get().is_some()
 }
 
-/// Moves the socket `fd` of this thread, if the address is in a network.
+/// Moves the calling thread's socket `fd` into the test network that contains `ip`, if there is one.
 #[cfg(not(test))]
 pub(super) fn before_call(fd: RawFd, ip: Ipv4Addr) -> Result<(), Errno> {
-    /// Two threads may send the first datagram of one socket.
+    /// Serializes the moves, since two threads may send the first datagram on the same socket at once.
     static MOVING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
     let Some(route) = Route::to(ip) else { return Ok(()) };
     let _moving = MOVING.lock();

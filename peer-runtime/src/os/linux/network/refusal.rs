@@ -1,4 +1,4 @@
-//! What to type where the kernel refuses a network.
+//! Error messages that tell the user what to do when the kernel refuses to create a test network.
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,7 +9,8 @@ const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_
 const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`";
 const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 
-/// The error of a `step` in building namespaces. A refusal has the kind `Unsupported`, and names its fix.
+/// Returns a function that describes an error in one `step` of namespace setup. If the kernel refused the step, the
+/// error has the kind `Unsupported` and suggests a fix.
 pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| {
         let is =
@@ -38,7 +39,7 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
     }
 }
 
-/// The error of installing the seccomp filter, with its fix.
+/// Describes a failure to install the seccomp filter, and suggests a fix.
 pub(super) fn of_filter(error: &io::Error) -> io::Error {
     let fix = match Errno::from_io_error(error) {
         Some(Errno::BUSY) => "another program supervises this process, as WSL does with `networkingMode=mirrored`;",

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-/// SYN_SENT, TIME_WAIT, CLOSE and LISTEN.
+/// The codes of the TCP states that do not count as connections: SYN_SENT, TIME_WAIT, CLOSE and LISTEN.
 const UNCONNECTED: [&str; 4] = ["02", "06", "07", "0A"];
 
 /// The local and the remote address of each connection.
@@ -18,7 +18,7 @@ pub(super) fn connections() -> Vec<(SocketAddrV4, SocketAddrV4)> {
     tables.iter().flatten().flat_map(|table| table.lines()).filter_map(connection).collect()
 }
 
-/// Reads `0100007F:1B58`. An IPv6 socket has an IPv4 address in its last eight digits.
+/// Parses an address such as `0100007F:1B58`. For an IPv6 socket, the IPv4 address is in the last eight hex digits.
 fn address(text: &str) -> Option<SocketAddrV4> {
     let (ip, port) = text.split_once(':')?;
     let ip = u32::from_str_radix(ip.get(ip.len().checked_sub(8)?..)?, 16).ok()?;

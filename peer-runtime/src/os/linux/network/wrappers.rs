@@ -1,7 +1,8 @@
-//! Takes the place of the C library's functions that give a socket an address.
+//! Overrides the C library functions that pass an address to a socket.
 //!
-//! Until the process has a network, each only calls the original. After that it first reads the address. For an address
-//! outside the networks it neither allocates nor takes a lock, so it stays safe in a signal handler and after `fork`.
+//! Until the process has a test network, each wrapper only calls the original function. Afterwards, it first reads the
+//! address. For an address outside the test networks, a wrapper neither allocates nor takes a lock, so it stays safe in
+//! a signal handler and after `fork`.
 
 use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
@@ -27,7 +28,7 @@ macro_rules! wrap {
 
         $(
             /// # Safety
-            /// That of the C library's function.
+            /// The requirements are the same as for the C library function of this name.
             #[unsafe(no_mangle)]
             unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
                 type Original = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
@@ -54,12 +55,14 @@ wrap! {
     sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
 }
 
-/// Runs before the hook of `before_main`, from which a node never returns.
+/// A constructor that looks up the original functions. It must run before the `before_main` hook, from which a node
+/// never returns.
 #[used]
 #[unsafe(link_section = ".init_array.00199")]
 static FIND_ORIGINALS: extern "C" fn() = find_originals;
 
-/// Moves the socket of a call if its address is in a network. Returns whether the call goes on, and sets `errno` if not.
+/// Moves the socket of a call if the call's address is in a test network. Returns whether the call may proceed, and
+/// sets `errno` if not.
 ///
 /// # Safety
 /// No other thread may unmap or write what the arguments point to.

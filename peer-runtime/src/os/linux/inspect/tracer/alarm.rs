@@ -1,4 +1,5 @@
-//! Wakes a thread that waits for traced threads. That wait has no time-out and no descriptor, so only a signal ends it.
+//! Wakes a tracing thread that is blocked in `waitpid`. That call has no time-out and no descriptor to poll, so only a
+//! signal can interrupt it.
 
 use std::io;
 use std::mem::zeroed;
@@ -10,11 +11,12 @@ use libc::c_int;
 
 use crate::os::linux::inspect::own_stack::thread_id;
 
-/// Until an alarm rings again. The thread may have received the signal just before it began to wait.
+/// The interval at which an alarm repeats. One signal is not enough: it may arrive just before the thread begins to
+/// wait.
 const RING_AGAIN: Duration = Duration::from_millis(2);
 
-/// The signal, with a handler that does nothing. SIGURG is preferred: hardly any program uses it, and a debugger of this
-/// process does not stop at it.
+/// The alarm signal, whose handler does nothing. SIGURG is preferred, because few programs use it and debuggers do not
+/// stop on it.
 static SIGNAL: LazyLock<c_int> = LazyLock::new(|| {
     extern "C" fn ignore(_: c_int) {}
     // SAFETY: a zeroed action is valid, and its handler does nothing.
@@ -28,7 +30,7 @@ static SIGNAL: LazyLock<c_int> = LazyLock::new(|| {
     }
 });
 
-/// A timer of the kernel that signals one thread, and no other. It does nothing once that thread has ended.
+/// A kernel timer that signals one specific thread. It has no effect once that thread has exited.
 pub(super) struct Alarm(c_int);
 
 impl Alarm {
@@ -57,9 +59,9 @@ impl Alarm {
         self.program(Duration::ZERO, Duration::ZERO);
     }
 
-    /// Blocks the thread of this alarm until it rings.
+    /// Blocks until the alarm rings. Call it on the thread that the alarm belongs to.
     pub(super) fn wait(&self) {
-        // SAFETY: takes nothing, and returns when a handler has run.
+        // SAFETY: `pause` has no arguments. It returns after a signal handler has run.
         unsafe { libc::pause() };
     }
 

@@ -18,53 +18,55 @@ pub(super) const INTERRUPTED: i64 = -(libc::EINTR as i64);
 const WOULD_BLOCK: i64 = -(libc::EAGAIN as i64);
 pub(super) const IN_PROGRESS: i64 = -(libc::EINPROGRESS as i64);
 
-/// aarch64 has only `epoll_pwait`.
+/// The system call number of `epoll_wait`. aarch64 lacks this call and has only `epoll_pwait`.
 #[cfg(target_arch = "x86_64")]
 const EPOLL_WAIT: i64 = libc::SYS_epoll_wait;
 #[cfg(target_arch = "aarch64")]
 const EPOLL_WAIT: i64 = i64::MIN;
-/// The crate `libc` lacks this number for aarch64.
+/// The system call number of `sendfile`, which the `libc` crate lacks for aarch64.
 const SENDFILE: i64 = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
-/// The flag of `io_uring_enter` with which it can have a time-out.
+/// The flag that lets `io_uring_enter` take a time-out.
 const IORING_ENTER_EXT_ARG: u64 = 1 << 3;
-/// The most parts that a vectored call takes.
+/// The maximum number of buffers in a vectored I/O call.
 const PARTS: u64 = 1024;
 
-/// How a call that was cut short would have gone on.
+/// How an interrupted system call would have continued without the interruption.
 pub(super) enum Wait {
-    /// It has ended by itself.
+    /// The call has completed normally.
     Over,
     Unlimited,
-    /// It waits for at most this time, and then has this result.
+    /// The call waits for at most this duration, and then returns this result.
     Limited(Duration, i64),
-    /// It has a socket whose time-out the kernel refuses to tell.
+    /// The call uses a socket whose time-out the kernel does not let the tracer read.
     Unreadable,
-    /// The tracer cannot continue it.
+    /// The tracer cannot continue the call.
     Unsupported,
 }
 
-/// Whether a signal or a stop may have ended this call early: it has failed with `EINTR`, or has transferred only a part.
+/// Whether a signal or a stop may have ended this call early: the call failed with `EINTR`, or transferred only part of
+/// its data.
 pub(super) fn is_cut_short(tid: u32, call: &Call) -> bool {
     let is_partial = |done: u64| done > 0 && size(tid, call).is_some_and(|size| done < size);
     call.number() >= 0 && (call.result() == INTERRUPTED || u64::try_from(call.result()).is_ok_and(is_partial))
 }
 
-/// Whether event loops make this call. They expect `EINTR`, and compute their time-out again.
+/// Whether this is an epoll wait, as used by event loops. Event loops expect `EINTR` and recompute their time-out.
 pub(super) fn is_of_event_loop(call: &Call) -> bool {
     matches!(call.number(), EPOLL_WAIT | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2)
 }
 
-/// Whether a transfer has done only a part, and the tracer can continue it.
+/// Whether the call has transferred only part of its data, and the tracer can continue the transfer.
 pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
     is_cut_short(tid, call) && matches!(wait_of(pid, tid, call), Wait::Unlimited | Wait::Limited(..))
 }
 
-/// Whether registers alone describe the buffer of this call. The tracer changes no memory, so it continues only such transfers.
+/// Whether the call's buffer is described by registers alone. The tracer never writes to the traced process's memory,
+/// so it can continue only such transfers.
 fn has_plain_buffer(call: &Call) -> bool {
     matches!(call.number(), libc::SYS_write | libc::SYS_sendto | libc::SYS_recvfrom)
 }
 
-/// Says how a call would have gone on that [`is_cut_short`].
+/// Determines how a call would have continued, given that [`is_cut_short`] is true for it.
 pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Wait {
     let arguments = call.arguments();
     let by_pointer = |at: usize, result: i64| match arguments[at] {
@@ -122,13 +124,14 @@ fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Wait> 
     Ok(limit.map_or(Wait::Unlimited, |limit| Wait::Limited(limit, result)))
 }
 
-/// Needs Linux 5.6.
+/// Duplicates a descriptor of process `pid` into this process. Requires Linux 5.6.
 fn copy_descriptor(pid: u32, descriptor: i32) -> io::Result<OwnedFd> {
     let process = pidfd_open(tree::pid(pid)?, PidfdFlags::empty())?;
     Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 
-/// How many bytes a call transfers before it returns, if it waits for all of them.
+/// Returns the number of bytes that the call was asked to transfer, if the call blocks until it has transferred all of
+/// them.
 fn size(tid: u32, call: &Call) -> Option<u64> {
     let [_, buffer, third, fourth, ..] = call.arguments();
     let has = |flags: u64, flag: i32| flags & flag as u64 != 0;

@@ -1,8 +1,9 @@
 //! Hides from a thread that tracing has interrupted its system call.
 //!
-//! A traced thread wakes up even for a signal that it ignores, and for each stop. The kernel restarts most calls afterwards,
-//! but those of `blocking` fail with `EINTR`, or transfer only a part. The tracer makes the thread repeat such a call. The
-//! kernel then starts the time-out again, so the tracer follows the call, and ends it at its original deadline.
+//! A traced thread wakes up for each stop, and even for a signal that it ignores. The kernel restarts most system calls
+//! afterwards, but the calls listed in `blocking` fail with `EINTR` or transfer only part of their data. The tracer
+//! makes the thread repeat such a call. Repeating restarts the call's time-out, so the tracer follows the call and ends
+//! it at its original deadline.
 
 use std::time::{Duration, Instant};
 
@@ -14,40 +15,41 @@ use crate::os::linux::inspect::registers::Call;
 const RESTART: i64 = -514;
 /// `ERESTARTSYS` of the kernel, with which a signal interrupts a transfer that has no time-out.
 const RESTART_BY_ACTION: i64 = -512;
-/// How late the kernel may end a wait, besides an eighth of its time-out.
+/// How late the kernel may end a timed wait, in addition to one eighth of the time-out.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
-/// A call that a thread repeats.
+/// An interrupted system call that the tracer makes a thread repeat.
 pub(super) struct Repeat {
     /// The registers with which the call would return if it ended now.
     call: Call,
-    /// Its deadline, and its result then.
+    /// The call's original deadline, and the result that it returns on time-out.
     limit: Option<(Instant, i64)>,
     phase: Phase,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// The thread has the registers to make the call again, and has run no code since.
+    /// The thread's registers are set up to repeat the call, and the thread has not run since.
     Prepared,
     Running,
-    /// Still running: the tracer has interrupted it at its deadline.
+    /// The call is still running, but the tracer has requested an interruption because the deadline has passed.
     Expiring,
-    /// It was interrupted again, and stops once more before it returns.
+    /// The call was interrupted again. The thread will stop once more before the call returns.
     Interrupted,
 }
 
 pub(super) enum Repair {
-    /// Nothing more is to do.
+    /// The call needs no further attention from the tracer.
     Done,
     /// The call has been restarted, and [`Repeat`] must see each stop of the thread.
     Followed(Box<Repeat>),
-    /// The thread can notice the interruption.
+    /// The interruption could not be hidden, so the thread may notice it.
     Failed,
 }
 
 impl Repeat {
-    /// Repairs a call that was cut short. `began` is a time at which it was already waiting.
+    /// Hides the interruption of a system call by repeating the call. `began` is a time at which the call was known to
+    /// be blocked already.
     pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
         let limit = match blocking::wait_of(pid, tid, &call) {
             Wait::Over => return Repair::Done,
@@ -56,7 +58,7 @@ impl Repeat {
             Wait::Unreadable | Wait::Unsupported => return Repair::Failed,
             Wait::Unlimited => None,
             Wait::Limited(limit, result) => {
-                // A wait that is older than the time-out belongs to an earlier call.
+                // If `began` is longer ago than the time-out, it must belong to an earlier call.
                 let is_of_this_call =
                     |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
                 let began = began.filter(is_of_this_call).unwrap_or_else(Instant::now);
@@ -66,7 +68,7 @@ impl Repeat {
         Repair::Followed(Box::new(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid)))
     }
 
-    /// Repairs a call that was cut short, as far as that is possible for a tracer that detaches now.
+    /// Hides the interruption of a system call, as far as is possible when the tracer is about to detach.
     pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
         match blocking::wait_of(pid, tid, &call) {
             Wait::Over => Repair::Done,
@@ -79,7 +81,7 @@ impl Repeat {
         }
     }
 
-    /// When [`expire`](Self::expire) is due.
+    /// Returns the time at which [`expire`](Self::expire) must be called.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.limit.filter(|_| self.phase == Phase::Running).map(|(deadline, _)| deadline)
     }
@@ -91,7 +93,7 @@ impl Repeat {
 
     /// Handles a stop that would not have interrupted the call without a tracer.
     pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
-        // Even after the deadline the call is made once more, since what it waits for may have arrived.
+        // Repeat the call even if its deadline has passed, since the awaited event may have happened meanwhile.
         if self.phase == Phase::Interrupted {
             self.call.after(self.done().unsigned_abs()).with_result(RESTART).write(tid);
             self.phase = Phase::Prepared;
@@ -99,7 +101,7 @@ impl Repeat {
         self
     }
 
-    /// Handles a signal that interrupts the call without a tracer, too.
+    /// Handles a signal that would have interrupted the call even without a tracer.
     pub(super) fn at_signal(self, tid: u32) {
         self.call.finished().write(tid);
     }
@@ -114,7 +116,7 @@ impl Repeat {
         let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
         let total = match self.done() {
             0 if is_interrupted => INTERRUPTED,
-            // The first `connect` has begun the connection.
+            // A repeated `connect` fails with `EALREADY`, because the first attempt has already started connecting.
             0 if result == -i64::from(libc::EALREADY) && self.call.number() == libc::SYS_connect => IN_PROGRESS,
             0 => result,
             done => done + result.max(0),
@@ -124,7 +126,8 @@ impl Repeat {
         match self.limit.filter(|(deadline, _)| *deadline <= Instant::now()) {
             Some((_, timed_out)) if total == INTERRUPTED => self.call.with_result(timed_out).finished().write(tid),
             None if may_go_on => {
-                // A call can be restarted only while the thread looks for signals. This makes it stop there.
+                // The kernel restarts a call only while the thread checks for pending signals. The interrupt makes the
+                // thread stop at that point.
                 self.call.write(tid);
                 ptrace::interrupt(tid);
                 return Some(Self { phase: Phase::Interrupted, ..self });

@@ -1,4 +1,5 @@
-//! The work of a tracing thread: it lets each stopped thread go on as it would without a tracer.
+//! The main loop of a tracing thread. It resumes each stopped thread so that the thread behaves as it would without a
+//! tracer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,12 +19,13 @@ use crate::os::linux::inspect::thread::{ThreadStatus, set_of};
 use crate::os::processes::Seen;
 use crate::util::timeouts::Deadline;
 
-/// Between two rounds, in which the tracer looks for lost stops and notes which threads wait. The time-out of a repeated call
-/// can be this much too long.
+/// The interval between rounds. In each round, the tracer checks for missed stops and records which threads are
+/// blocked. The time-out of a repeated system call can be too long by up to this interval.
 const ROUND: Duration = Duration::from_millis(50);
-/// How many threads a round looks at in turn, besides those that signals usually reach.
+/// How many threads each round samples in rotation, in addition to the threads that usually receive signals.
 const THREADS_IN_TURN: usize = 4;
-/// How many faults a thread may handle without a quiet round between them. Then the tracer leaves it for [`REST`].
+/// How many faults a thread may handle without a fault-free round in between. Above this limit, the tracer detaches
+/// from the thread for [`REST`].
 const FAULTS: u32 = 100;
 const REST: Duration = Duration::from_millis(250);
 
@@ -31,44 +33,47 @@ pub(super) type Observer = Box<dyn FnMut(&Stop) -> bool + Send>;
 
 pub(super) struct Session {
     pid: u32,
-    /// The start time of the process, since its id may be reused while no thread is traced.
+    /// The start time of the process. It detects whether the pid was reused while no thread was traced.
     started: Option<u64>,
-    /// `None` for a session that only halts threads once.
+    /// The shared state and the observer of a lasting session. `None` for a session that halts threads only once.
     lasting: Option<(Arc<Shared>, Observer)>,
     threads: BTreeMap<u32, Thread>,
-    /// The calls that threads repeat.
+    /// The interrupted system calls that are being repeated, by thread id.
     repeats: BTreeMap<u32, Repeat>,
-    /// Whether the process is still in the stop in which it waited for the tracer.
+    /// Whether the process is still in the initial SIGSTOP in which it waited for the tracer to attach.
     is_held: bool,
     /// Whether each thread is detached at its next stop.
     is_leaving: bool,
-    /// Whether the kernel has begun to refuse requests. Then only the end of the tracing thread lets the process go on.
+    /// Whether the kernel has started to refuse ptrace requests. The process can then resume only when the tracing
+    /// thread exits.
     is_refused: bool,
     /// Whether no thread has stopped since the last round.
     is_quiet: bool,
     /// The signals that have arrived since the last round.
     signals: u64,
-    /// When the threads that handle many faults are traced again.
+    /// When the tracer reattaches to the threads from which it detached because they handled too many faults.
     rest_ends: Option<Instant>,
-    /// The last thread that a round has looked at in turn.
+    /// The id of the last thread that was sampled in the rotation.
     turn: u32,
 }
 
 #[derive(Default)]
 struct Thread {
-    /// Whether it is known to belong to the process. The kernel also attaches processes that `clone` starts.
+    /// Whether the thread is known to belong to the traced process. The kernel also attaches new processes that `clone`
+    /// creates.
     is_member: bool,
-    /// Whether it has passed its last stop.
+    /// Whether the thread has reached its exit stop, after which it never stops again.
     has_exited: bool,
-    /// Whether a signal has interrupted one of its calls before.
+    /// Whether a signal has ever interrupted a system call of this thread.
     is_exposed: bool,
     sleep: Sleep,
-    /// How many faults it has had since a round without one, and how many of them before the last round.
+    /// The thread's fault count since the last fault-free round, and the value of that count at the previous round.
     faults: (u32, u32),
 }
 
 impl Session {
-    /// Traces all threads of a held process, or `only` one of a running process. Returns `None` if the kernel refuses that.
+    /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a running process.
+    /// Returns `None` if the kernel refuses to attach.
     pub(super) fn lasting(pid: u32, only: Option<u32>, shared: Arc<Shared>, observe: Observer) -> Option<Self> {
         let (started, lasting) = (Seen::read(pid).map(|process| process.started), Some((shared, observe)));
         let mut session = Self { started, lasting, is_held: only.is_none(), is_leaving: false, ..Self::brief(pid) };
@@ -99,13 +104,14 @@ impl Session {
         }
     }
 
-    /// Handles stops and requests until the process has ended, or the tracer has left it.
+    /// Handles stops and requests until the process has exited or the tracer has detached from it.
     pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<HaltRequest>) {
         let (mut next_round, mut alarm_at) = (Instant::now() + ROUND, None);
         while !self.is_refused {
             let now = Instant::now();
             if next_round <= now {
-                // The end of this thread detaches the idle threads without waking them.
+                // When the session is over, exiting this thread detaches the remaining idle threads without waking
+                // them.
                 if !self.round() {
                     break;
                 }
@@ -120,7 +126,8 @@ impl Session {
             if alarm_at.replace(due) != Some(due) {
                 alarm.set(due.saturating_duration_since(Instant::now()));
             }
-            // A requester sets the alarm after it has sent its request, so this order misses none.
+            // Check for requests only after setting the alarm. A requester sets the alarm after sending its request, so
+            // no request is missed.
             match requests.try_recv() {
                 Ok(request) => {
                     self.handle_pending();
@@ -147,7 +154,7 @@ impl Session {
 
     /// Stops threads, and holds them for as long as the requester needs.
     pub(super) fn halt(&mut self, request: HaltRequest) {
-        // All are asked to stop before the first one is waited for.
+        // Ask all threads to stop before waiting for any of them.
         let mut running = request.tids.clone();
         running.retain(|tid| {
             self.seize(*tid);
@@ -159,7 +166,7 @@ impl Session {
             if running.is_empty() || deadline.left().is_zero() {
                 break;
             }
-            // No wait covers just these threads. It takes microseconds.
+            // Busy-wait, because `waitpid` cannot wait for just this set of threads. Stopping takes only microseconds.
             std::thread::yield_now();
         }
         let stopped =
@@ -170,7 +177,7 @@ impl Session {
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }
 
-    /// Returns false if the session is over.
+    /// Runs the periodic checks of one round. Returns false if the session is over.
     fn round(&mut self) -> bool {
         self.handle_pending();
         self.signals = 0;
@@ -198,7 +205,7 @@ impl Session {
     }
 
     fn seize_all(&mut self) {
-        // A thread that was not traced yet may have started another one.
+        // Repeat until no new thread is found, since a thread may have started another one before it was attached.
         while Inspected(self.pid).threads().filter(|tid| self.seize(*tid)).count() > 0 {}
     }
 
@@ -219,8 +226,10 @@ impl Session {
         }
     }
 
-    /// Returns what has happened to a thread. Every thread of this process can take the report of a stop, with a wait for any
-    /// child. This finds such a stop, too, and then ends the tracing, which would go on disturbing both sides.
+    /// Checks whether a thread has stopped or exited.
+    ///
+    /// Any thread of this process can consume the report of a stop by waiting for any child. This function also detects
+    /// such a stop. It then ends the tracing, since the tracer and the waiting thread would keep disturbing each other.
     fn poll(&mut self, tid: u32) -> Option<Waited> {
         ptrace::poll(tid).or_else(|| {
             let stop = ptrace::current_stop(tid)?;
@@ -253,7 +262,8 @@ impl Session {
             self.leave(None);
         }
         if self.repeats.contains_key(&stop.tid) {
-            // The signal is an ignored one. It is discarded here, so that no handler that is installed meanwhile gets it.
+            // Any signal here other than SIGSTOP is one that the process ignores. Discard it now, so that it cannot
+            // reach a handler that is installed in the meantime.
             let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
             self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
         } else if self.is_leaving {
@@ -268,12 +278,12 @@ impl Session {
         }
     }
 
-    /// Records what a stop says about the process.
+    /// Updates the session's state and the recorded facts from a stop.
     fn track(&mut self, stop: &Stop) {
         match stop.cause {
-            // The first stop of the new thread may never be reported here.
+            // Register the new thread now, because its first stop may never be reported to the tracer.
             StopCause::Clone => drop(stop.message().map(|tid| self.threads.entry(tid).or_default())),
-            // The other threads have ended, and this one has taken the id of the process.
+            // After `exec`, all other threads have exited, and this thread's id is now the pid of the process.
             StopCause::Exec => {
                 self.threads.retain(|tid, _| *tid == stop.tid);
                 self.repeats.clear();
@@ -283,7 +293,8 @@ impl Session {
                 self.is_held &= stop.tid != self.pid;
                 self.record(|facts| facts.is_stopped = false);
             }
-            // SIGPIPE goes to a thread that is running anyway. SIGCONT ends the stop at the start, and each pause.
+            // These signals are not recorded. SIGPIPE goes to a thread that is running anyway, and SIGCONT ends the
+            // initial stop and every pause.
             StopCause::Signal(libc::SIGPIPE | libc::SIGCONT) | StopCause::Exit | StopCause::Call => {}
             StopCause::Signal(signal) => {
                 if self.signals & set_of(&[signal]) == 0 && is_ignored(stop.tid, signal) {
@@ -294,7 +305,7 @@ impl Session {
         }
     }
 
-    /// Hides the stop from the system call of its thread, unless the call would be interrupted without a tracer, too.
+    /// Hides the stop from the thread's system call, unless the call would have been interrupted even without a tracer.
     fn repair(&mut self, stop: &Stop) {
         let (pid, tid, is_held) = (self.pid, stop.tid, self.is_held);
         let repeat = self.repeats.remove(&tid);
@@ -310,7 +321,7 @@ impl Session {
             (_, Some(repeat)) => return repeat.at_signal(tid),
             (_, None) => match Call::read(tid).filter(|call| blocking::is_cut_short(tid, call)) {
                 Some(call) if is_needless() => self.begin_repeat(stop, call),
-                // The SIGCONT after a stop must not undo the interruption.
+                // Mark the call as finished, so that the SIGCONT after a stop does not undo the interruption.
                 Some(call) => return call.finished().write(tid),
                 None => None,
             },
@@ -328,12 +339,13 @@ impl Session {
         };
         match repair {
             Repair::Followed(repeat) => return Some(*repeat),
-            // More such signals may follow.
+            // The interruption could not be hidden, and more such signals may follow, so stop tracing.
             Repair::Failed if matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGCONT && !self.is_held) =>
             {
                 self.leave(Some(Difference::InterruptedCall));
             }
-            // A halt follows a failure, and is not its cause.
+            // Other failed repairs are not reported: threads are halted only after a failure, so a halt cannot be its
+            // cause.
             Repair::Failed | Repair::Done => {}
         }
         None

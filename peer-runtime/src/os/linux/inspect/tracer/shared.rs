@@ -1,4 +1,4 @@
-//! What a tracing thread and its users exchange.
+//! The state and the messages that a tracing thread shares with its users.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -16,9 +16,10 @@ pub(super) struct Shared {
 /// What a tracer knows about its process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {
-    /// Whether a signal has stopped it. The kernel shows all stops of a traced process alike.
+    /// Whether a signal has stopped the process. Only the tracer knows, since the kernel shows the same state for all
+    /// stops of a traced process.
     pub(crate) is_stopped: bool,
-    /// Whether a thread has run without the tracer, which may thus have missed a signal.
+    /// Whether any thread has run untraced for a while, so that the tracer may have missed a signal.
     pub(crate) has_gaps: bool,
     /// The most serious effect that tracing has had.
     pub(crate) difference: Option<Difference>,
@@ -27,13 +28,14 @@ pub(crate) struct Facts {
 /// An effect of tracing on a process, from the least to the most serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Difference {
-    /// It received this signal, which it ignores. Without a tracer, the kernel discards such a signal.
+    /// The process received this signal, which it ignores. Without a tracer, the kernel would have discarded the
+    /// signal.
     IgnoredSignal(i32),
-    /// A thread handled so many faults that the tracer left it for a while.
+    /// A thread handled so many faults that the tracer detached from it for a while.
     ManyFaults,
     /// A system call was interrupted, and the tracer could not hide that.
     InterruptedCall,
-    /// Another thread of this process has waited for any child, and got a stop of the traced process.
+    /// Another thread of this process waited for any child, and consumed a stop report that was meant for the tracer.
     ForeignWait,
 }
 
@@ -48,7 +50,7 @@ pub(crate) struct Halt {
     pub(crate) threads: Vec<(u32, Registers)>,
     /// The threads that were asked to stop, and have not stopped in time.
     pub(crate) late: Vec<u32>,
-    /// Whether a signal such as SIGSTOP had stopped them before.
+    /// Whether a signal such as SIGSTOP had already stopped the threads.
     pub(crate) was_stopped: bool,
     release: mpsc::Sender<mpsc::Sender<()>>,
 }
@@ -59,7 +61,7 @@ impl HaltRequest {
         (Self { tids: tids.to_vec(), limit, answer }, receiver)
     }
 
-    /// Answers, waits until the [`Halt`] is dropped, and calls `resume`.
+    /// Sends the [`Halt`] to the requester, waits until the requester drops it, and then calls `resume`.
     pub(super) fn answer(
         self,
         threads: Vec<(u32, Registers)>,
@@ -69,7 +71,7 @@ impl HaltRequest {
     ) {
         let (release, released) = mpsc::channel();
         if let Err(mpsc::SendError(halt)) = self.answer.send(Halt { threads, late, was_stopped, release }) {
-            // The requester has given up. With the receiver gone, the drop of `halt` waits for nothing.
+            // The requester has given up. Drop the receiver first, so that dropping `halt` does not block.
             drop(released);
             drop(halt);
             return resume();
@@ -83,7 +85,8 @@ impl Drop for Halt {
     fn drop(&mut self) {
         let (resumed, end) = mpsc::channel();
         if self.release.send(resumed).is_ok() {
-            // Ends when the tracing thread drops the sender. A second look could not attach before that.
+            // Wait until the tracing thread has resumed the threads and dropped the sender. Another halt could not
+            // attach to them before that.
             let _ = end.recv_timeout(READ);
         }
     }

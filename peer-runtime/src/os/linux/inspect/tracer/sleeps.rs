@@ -1,15 +1,16 @@
-//! Finds out since when a thread has been waiting in its system call. The kernel does not tell that.
+//! Estimates when a thread began to block in its current system call, which the kernel does not report.
 
 use std::time::Instant;
 
 use crate::os::linux::inspect::thread::ThreadStatus;
 
-/// The wait in which a thread was last seen: its number among the waits of that thread, and when it was first seen.
+/// The last wait in which a thread was observed: the thread's count of voluntary context switches, and the time when
+/// that count was first seen.
 #[derive(Default)]
 pub(super) struct Sleep(Option<(u64, Instant)>);
 
 impl Sleep {
-    /// Looks at the thread. The more often this is called, the more exact is [`began`](Self::began).
+    /// Samples the thread's state. More frequent calls make [`began`](Self::began) more accurate.
     pub(super) fn observe(&mut self, tid: u32) {
         let waits = ThreadStatus::read(tid).filter(ThreadStatus::is_asleep).and_then(|status| status.waits());
         if waits != self.0.map(|(known, _)| known) {
@@ -17,9 +18,10 @@ impl Sleep {
         }
     }
 
-    /// For a thread that has just stopped for its tracer: a time at which it already was in the wait before that stop.
+    /// Returns a time at which the thread was already in the wait that has just been interrupted. The thread must have
+    /// just stopped for its tracer.
     pub(super) fn began(&self, tid: u32) -> Option<Instant> {
-        // The stop counts as a wait, too.
+        // The ptrace stop itself adds one voluntary context switch.
         self.0
             .filter(|(waits, _)| ThreadStatus::read(tid).and_then(|status| status.waits()) == Some(waits + 1))
             .map(|(_, at)| at)
