@@ -1,6 +1,6 @@
-//! Erlang terms: the bytes in which Erlang nodes exchange data, and serde values for them.
+//! Erlang terms: the binary format in which Erlang nodes exchange data, and its mapping to serde values.
 //!
-//! The book says which term a Rust value is: `docs/erlang/data.md`.
+//! `docs/erlang/data.md` in the book describes how Rust values map to terms.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -29,34 +29,34 @@ pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
 
 use reader::{DEPTH_OF_VALUES, LONGEST_ATOM, Problem, Reader, Token};
 
-/// The most bytes that a compressed term may have without compression.
+/// The maximum size of a compressed term after decompression, in bytes.
 const LARGEST: usize = 64 << 20;
 
 impl Term {
-    /// The term of a serde value.
+    /// Converts a serde value to a term.
     ///
     /// # Errors
-    /// Floats that are not finite, and atoms of more than 255 characters.
+    /// Fails if the value contains a float that is not finite, or an atom of more than 255 characters.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, InvalidTerm> {
         let mut bytes = Vec::new();
         ser::Serializer::new(&mut bytes).add(value)?;
         Ok(Self::decode(&bytes)?)
     }
 
-    /// The term as a serde value.
+    /// Converts the term to a serde value.
     ///
     /// # Errors
-    /// The term is not a `T`.
+    /// Fails if the term cannot be deserialized as a `T`.
     pub fn get<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
         let mut bytes = Vec::new();
         self.append(&mut bytes);
         read(&bytes)
     }
 
-    /// Reads what `term_to_binary` returns.
+    /// Decodes a term from the bytes that Erlang's `term_to_binary` returns.
     ///
     /// # Errors
-    /// The bytes are not one term, or a compressed one of more than 64 MiB.
+    /// Fails if the bytes are not exactly one term, or if a compressed term expands to more than 64 MiB.
     ///
     /// ```
     /// use peer::erlang::Term;
@@ -69,7 +69,7 @@ impl Term {
         Ok(Self::decode(&plain(bytes)?)?)
     }
 
-    /// The bytes that `binary_to_term` reads.
+    /// Encodes the term as the bytes that Erlang's `binary_to_term` reads.
     pub fn to_binary(&self) -> Vec<u8> {
         let mut bytes = vec![tag::VERSION];
         self.append(&mut bytes);
@@ -78,7 +78,7 @@ impl Term {
 }
 
 impl Term {
-    /// The text of a binary, or of a list of characters, binaries and further lists: Erlang prints each of them.
+    /// Returns the text of a term that Erlang can print: a binary, or a list of characters, binaries and nested lists.
     pub(crate) fn characters(&self) -> Option<String> {
         let mut bytes = Vec::new();
         self.append(&mut bytes);
@@ -86,14 +86,15 @@ impl Term {
     }
 }
 
-/// The text of an encoded term, as [`Term::characters`]. Such lists may be nested deeper than a [`Term`] can be.
+/// Like [`Term::characters`], but reads an encoded term, because such lists may be nested deeper than a [`Term`]
+/// allows.
 pub(crate) fn characters(chars: &[u8]) -> Option<String> {
     let mut reader = Reader::new(chars);
     let (mut text, mut left) = (String::new(), 1);
     while left > 0 {
         left -= 1;
         match reader.next().ok()? {
-            // The encoding of a request does not decide: `file:write/2` sends UTF-8 as `latin1`.
+            // Try UTF-8 whatever encoding the I/O request declares, because `file:write/2` sends UTF-8 as `latin1`.
             Token::Binary(bytes) => {
                 for chunk in bytes.utf8_chunks() {
                     text.push_str(chunk.valid());
@@ -110,7 +111,7 @@ pub(crate) fn characters(chars: &[u8]) -> Option<String> {
     Some(text)
 }
 
-/// The bytes of a term without its version, decompressed.
+/// Strips the version byte from an encoded term, and decompresses the term if necessary.
 fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
     match bytes {
         [tag::VERSION, tag::COMPRESSED, rest @ ..] => {
@@ -120,14 +121,14 @@ fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
                 return Err(InvalidTerm::new(format_args!("the term has {length} bytes, more than {LARGEST}")));
             }
             let plain = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(rest, length);
-            plain.map(Cow::Owned).map_err(|error| InvalidTerm::new(format_args!("the compressed term: {error}")))
+            plain.map(Cow::Owned).map_err(|error| InvalidTerm::new(format_args!("cannot decompress the term: {error}")))
         }
         [tag::VERSION, rest @ ..] => Ok(Cow::Borrowed(rest)),
-        _ => Err(InvalidTerm::new("the bytes do not begin with the version of terms, 131")),
+        _ => Err(InvalidTerm::new("the bytes do not begin with 131, the version byte of Erlang terms")),
     }
 }
 
-/// Appends a serde value as a term without its version. An error leaves `out` unchanged.
+/// Appends a serde value as a term without the version byte. On error, `out` is unchanged.
 pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
     ser::Serializer::new(out).add_checked(value).map_err(|error| {
@@ -136,7 +137,7 @@ pub(crate) fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Res
     })
 }
 
-/// Like [`append`], but an empty `Vec<u8>` is a binary, too.
+/// Like [`append`], but also encodes an empty `Vec<u8>` as a binary instead of an empty list.
 pub(crate) fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
         Some(bytes) => {
@@ -147,7 +148,7 @@ pub(crate) fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>)
     }
 }
 
-/// Appends the arguments of a function as a list. They are a tuple, a list, or `()`.
+/// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or `()`.
 pub(crate) fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let mut term = Vec::new();
     append(arguments, &mut term)?;
@@ -160,19 +161,19 @@ pub(crate) fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut V
         }
         Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
         Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
-        _ => return Err("the arguments are no tuple: write a single one as `(value,)`".to_owned()),
+        _ => return Err("the arguments are not a tuple: write a single argument as `(value,)`".to_owned()),
     }
     buffers::recycle(term);
     Ok(())
 }
 
-/// What is wrong with a name that is too long for an atom.
+/// Returns an error message if `name` is too long for an atom.
 pub(crate) fn too_long(name: &str) -> Option<String> {
     let length = name.chars().count();
     (length > LONGEST_ATOM).then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
 }
 
-/// The atom of a module. Those of Elixir have a prefix, which its users do not write.
+/// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir users do not write.
 pub(crate) fn module(name: &str) -> Cow<'_, str> {
     let is_alias = name.starts_with(char::is_uppercase)
         && !name.starts_with("Elixir.")
@@ -180,7 +181,7 @@ pub(crate) fn module(name: &str) -> Cow<'_, str> {
     if is_alias { Cow::Owned(format!("Elixir.{name}")) } else { Cow::Borrowed(name) }
 }
 
-/// Reads a serde value from a term without its version.
+/// Decodes a serde value from a term without the version byte.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     read(bytes).map_err(|error| error.to_string())
 }

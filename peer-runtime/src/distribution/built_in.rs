@@ -57,7 +57,7 @@ pub(super) fn about_nodes(
         ("erlang", "nodes", []) => term(&Term::new(&cluster.nodes()).ok()?),
         ("erlang", "nodes", [kinds]) => term(&nodes(kinds, &cluster.own.name, cluster.nodes())?),
         ("erlang", "disconnect_node", [Term::Atom(node)]) => {
-            is(cluster.disconnect(node, "another node has asked for it"))
+            is(cluster.disconnect(node, "another node requested the disconnect"))
         }
         ("net_kernel", "connect_node", [Term::Atom(node)]) => {
             let (cluster, node) = (Arc::clone(cluster), node.clone());

@@ -134,7 +134,7 @@ pub(crate) async fn run(
 /// Encodes `arguments` as an Erlang list. Also checks that the module and function names in `function` fit in an atom.
 pub(super) fn arguments<T: Serialize + ?Sized>(function: [&str; 2], arguments: &T) -> Result<Vec<u8>, Error> {
     let mut list = Vec::new();
-    let failed = |kind, problem| Error::new(kind, "calling a function of Erlang", problem);
+    let failed = |kind, problem| Error::new(kind, "calling an Erlang function", problem);
     if let Some(problem) = function.into_iter().find_map(term::too_long) {
         return Err(failed(ErrorKind::BadArg, problem));
     }

@@ -140,7 +140,7 @@ impl Cluster {
             // The other node is connecting to this node at the same time, and its attempt has priority.
             Some(Ok(None)) => {
                 deadline.passed().await;
-                failed(node, ErrorKind::Timeout, "it wanted to connect to this node, and did not")
+                failed(node, ErrorKind::Timeout, "it announced its own connection to this node, but never connected")
             }
             None => {
                 let what = format!("the handshake took longer than {}", timeouts::display(HANDSHAKE));
@@ -408,11 +408,12 @@ impl NodeMonitor {
     /// Fails if no event occurs within `timeout`, or if the local node has stopped.
     pub async fn next(&mut self, timeout: Duration) -> Result<NodeEvent, Error> {
         let deadline = Deadline::of_user(timeout);
-        let waited_for = "change of the cluster";
+        let waited_for = "node event";
         loop {
             let event = io_thread::within(deadline, self.events.recv()).await;
             let event = event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
-            let stopped = || Error::new(ErrorKind::NoConnection(None), "monitoring nodes", "the own node has stopped");
+            let stopped =
+                || Error::new(ErrorKind::NoConnection(None), "monitoring nodes", "the local node has stopped");
             let event = event.ok_or_else(stopped)?;
             let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &event;
             if self.only.as_ref().is_none_or(|only| only == node) {

@@ -115,7 +115,7 @@ async fn greet(
     }
     let message = receive("before it sent a challenge").await?;
     let Some(theirs) = Introduction::read(&message, true) else {
-        return Err(strange("it sent a challenge that is none".to_owned()));
+        return Err(strange("it sent an invalid handshake challenge".to_owned()));
     };
     if let Some(problem) = theirs.problem() {
         return Err(strange(problem.to_owned()));
@@ -129,7 +129,7 @@ async fn greet(
     send(&reply, step).await?;
     let acknowledgement = receive(step).await.map_err(|error| error.hint(OTHER_COOKIE))?;
     if !handshake::check_acknowledgement(own.cookie_for(&theirs.name), ours, &acknowledgement) {
-        return Err(strange("it has another cookie".to_owned()).hint(OTHER_COOKIE));
+        return Err(strange("it has a different cookie".to_owned()).hint(OTHER_COOKIE));
     }
     Ok(Some((stream, theirs.capabilities)))
 }

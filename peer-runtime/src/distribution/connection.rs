@@ -168,7 +168,7 @@ impl Connection {
                 }
                 frame.is_empty() || handle(frame)
             };
-            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent bytes that are no message".to_owned()) }
+            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent an invalid message".to_owned()) }
         };
         let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
         ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))

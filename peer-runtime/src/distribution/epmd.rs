@@ -77,7 +77,9 @@ pub(super) async fn register(epmd: SocketAddr, name: &str, port: u16) -> io::Res
         match kind {
             REGISTERED => socket::fill(&stream, &mut creation).await?,
             REGISTERED_SHORT => socket::fill(&stream, &mut creation[2..]).await?,
-            _ => return Err(io::Error::new(io::ErrorKind::InvalidData, "the answer is not one of EPMD")),
+            _ => {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "the server did not send a valid EPMD response"));
+            }
         }
         Ok(Some(Registration { creation: u32::from_be_bytes(creation), _connection: stream }))
     })

@@ -32,7 +32,7 @@ pub(crate) fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
 /// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
 /// errors.
 pub(crate) fn parse(text: &str, source: &str) -> Result<Vec<Flag>, String> {
-    shlex::split(text).map(group).ok_or_else(|| format!("`{source}` ends within quotes"))
+    shlex::split(text).map(group).ok_or_else(|| format!("`{source}` has an unterminated quote"))
 }
 
 /// Replaces each `-args_file` by the flags in its file.

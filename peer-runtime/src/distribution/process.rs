@@ -101,7 +101,7 @@ impl Process {
             return Ok(());
         }
         let operation = format!("registering the name `{name}`");
-        Err(Error::new(ErrorKind::NameInUse, operation, "another process has it, or the node has stopped"))
+        Err(Error::new(ErrorKind::NameInUse, operation, "the name is already in use, or the node has stopped"))
     }
 
     /// Waits for the next message.

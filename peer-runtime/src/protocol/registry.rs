@@ -9,7 +9,8 @@ mod remote;
 pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall, read_returned};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
 
-/// Precedes the similar functions in the text of [`Refusal::Undef`]. Released nodes send this form, and nothing else.
+/// The separator before the list of similar functions in the text of [`Refusal::Undef`]. Already released nodes send
+/// the list only in this form.
 const SIMILAR: &str = "; similar: ";
 
 /// Every `#[remote]` function that is linked into this executable.
@@ -21,12 +22,12 @@ pub static REMOTE_FUNCTIONS: [RemoteFunction];
 #[cfg(test)]
 pub static REMOTE_FUNCTIONS: [RemoteFunction; 0] = [];
 
-/// Functions of this crate itself; the table is for generated code.
+/// The remote functions that this crate itself defines. The link-time table holds only entries that macros generate.
 static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
 
-/// Adds functions of this crate, before main.
+/// Registers this crate's own remote functions. Call it before `main`.
 pub(crate) fn add(own: &'static [RemoteFunction]) {
-    // A second call adds the same ones.
+    // Ignore a second call, which would register the same functions.
     let _ = OWN.set(own);
 }
 
@@ -35,16 +36,17 @@ pub(crate) fn add(own: &'static [RemoteFunction]) {
 pub struct SourceLocation {
     /// The path, as `file!` returns it.
     pub file: &'static str,
-    /// Counted from 1.
+    /// The line number, starting at 1.
     pub line: u32,
-    /// Counted from 1.
+    /// The column number, starting at 1.
     pub column: u32,
-    /// Line and column within the macro that generated the item. They order the items of one macro call.
+    /// The line and column inside the macro definition, if a macro generated the item. Used to order the items from one
+    /// macro call.
     pub written: (u32, u32),
 }
 
 impl SourceLocation {
-    /// The location of an entry before it is set.
+    /// A placeholder for a table entry whose location is not set yet.
     pub const NONE: Self = Self { file: "", line: 0, column: 0, written: (0, 0) };
 }
 
@@ -57,34 +59,34 @@ impl std::fmt::Display for SourceLocation {
 /// A function that can be called on any node that runs this code.
 #[derive(Debug)]
 pub struct RemoteFunction {
-    /// The key for `call`.
+    /// Returns the function's type name, by which `call` looks it up.
     pub type_name: fn() -> &'static str,
-    /// The first part of the key for `apply`.
+    /// The module path. `apply` looks a function up by module and name.
     pub module: &'static str,
-    /// The second part.
+    /// The name of the function, without its module.
     pub name: &'static str,
     /// The signature, for error messages.
     pub signature: &'static str,
-    /// The number of its arguments.
+    /// The number of arguments.
     pub arity: usize,
-    /// Its module for callers of Erlang, if it has another name there.
+    /// An alternative module name for calls from Erlang, or an empty string if there is none.
     pub erlang: &'static str,
-    /// Where it is defined.
+    /// The source location of the function's definition.
     pub place: SourceLocation,
-    /// How a node runs it.
+    /// The handler with which a node runs the function.
     pub handler: Handler,
 }
 
 /// How a node runs a function.
 #[derive(Debug)]
 pub enum Handler {
-    /// On the thread that read the call.
+    /// A synchronous function, which runs on the thread that read the call.
     Sync(fn(EncodedCall<'_>) -> CallResult),
-    /// On the node's runtime.
+    /// An async function, which runs on the node's runtime.
     Async(fn(EncodedCall<'_>) -> AsyncCallResult),
 }
 
-/// The functions of this executable, sorted by the names of their types. Typed calls find them by these names.
+/// Returns the remote functions of this executable, sorted by type name. Typed calls look functions up by that name.
 fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
     SORTED.get_or_init(|| {
@@ -97,7 +99,7 @@ fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
 
 pub(crate) fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, String)> {
     let all = functions();
-    // Every call runs this, so it collects nothing into a `Vec`.
+    // This lookup runs for every call, so it avoids allocating a `Vec`.
     let found = match wanted {
         Function::Typed(key) => {
             let start = all.partition_point(|(_, type_name)| type_name < key);
@@ -134,7 +136,7 @@ fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
     (items.next(), items.next())
 }
 
-/// Functions of the same name in other modules, for the error.
+/// Lists the functions that have the wanted name in other modules, as a suffix for the error message.
 fn similar(wanted: &Function<'_>) -> String {
     let Function::Named { name, .. } = wanted else { return String::new() };
     let others: Vec<_> = functions()

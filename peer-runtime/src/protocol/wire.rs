@@ -1,4 +1,4 @@
-//! The protocol between an origin and its peers. Pure code: it does no I/O, and panics on no bytes.
+//! The protocol between an origin and its peers. This code does no I/O, and no input can make it panic.
 //!
 //! Both directions carry frames: four bytes of big-endian length, then a message. A message is a header ([`message`],
 //! postcard) and a payload, which is the rest of the frame, in an encoding of its own. On standard output, all bytes
@@ -25,7 +25,7 @@ pub(crate) mod relay;
 pub(crate) const MAGIC: &[u8; 12] = b"\0\xffpeer-1\xfe\r\n\0";
 /// The version of the protocol. Increase it when the other side would misunderstand a change.
 pub(crate) const PROTOCOL: u32 = 1;
-/// The largest frame unless `frame_limit` says otherwise.
+/// The default maximum frame size, in bytes. The `frame_limit` option overrides it.
 pub(crate) const FRAME_LIMIT: usize = 64 << 20;
 
 #[cfg(test)]

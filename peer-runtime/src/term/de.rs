@@ -1,7 +1,7 @@
 //! Reads serde values from terms.
 //!
-//! It accepts what Erlang code writes for a value: an atom, a string or a binary for a `String`, a map, a record or a
-//! list of pairs for a struct.
+//! The deserializer accepts the forms that Erlang code commonly uses. A `String` can come from an atom, a string or a
+//! binary, and a struct can come from a map, a record or a list of pairs.
 
 use std::borrow::Cow;
 
@@ -18,13 +18,13 @@ use crate::os::byte_vec;
 
 type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
 
-/// Reads one term of a bounded depth.
+/// Deserializes one term whose nesting depth has already been checked.
 #[derive(Debug)]
 pub(crate) struct Deserializer<'de> {
     reader: Reader<'de>,
-    /// The reader before the last piece.
+    /// The position of the reader before the most recent token.
     last: Reader<'de>,
-    /// Whether the term is an atom that stands for a whole `Result`: `error` is `Err(())`.
+    /// Whether the term is a bare atom that represents a whole `Result`, as `error` represents `Err(())`.
     is_result: bool,
 }
 
@@ -38,12 +38,12 @@ impl<'de> Deserializer<'de> {
         Ok(self.reader.next()?)
     }
 
-    /// Returns to the beginning of the last piece.
+    /// Rewinds the reader to the start of the most recent token.
     fn back(&mut self) {
         self.reader = self.last.clone();
     }
 
-    /// The error for a term that begins with the last piece.
+    /// Returns a type mismatch error for the term that starts at the most recent token.
     fn wrong<T>(&self, wanted: &str) -> Result<T> {
         Err(InvalidTerm::new(format_args!("expected {wanted}, got {}", shown(self.last.rest()))))
     }
@@ -65,7 +65,7 @@ impl<'de> Deserializer<'de> {
         }
     }
 
-    /// The items of a list, or, with their number, of a tuple.
+    /// Visits the items of a list. If `length` is given, a tuple is also accepted, and the number of items must match.
     fn items<V: Visitor<'de>>(&mut self, token: Token<'de>, length: Option<usize>, visitor: V) -> Result<V::Value> {
         let is_list = matches!(token, Token::List(_));
         let Some(items) = Items::of(&token, length.is_some()) else { return self.wrong("a list") };
@@ -83,7 +83,7 @@ impl<'de> Deserializer<'de> {
         let value = visitor.visit_seq(Sequence { of: self, items: &mut items })?;
         match items.left() {
             0 => Ok(value),
-            left => Err(InvalidTerm::new(format_args!("there are {left} items too many"))),
+            left => Err(InvalidTerm::new(format_args!("the term has {left} more items than expected"))),
         }
     }
 
@@ -103,7 +103,7 @@ impl<'de> Deserializer<'de> {
         let mut pairs = Pairs { of: self, left, is_map, is_flag: false, field_names, key: &[] };
         let value = visitor.visit_map(&mut pairs)?;
         if pairs.left > 0 {
-            return Err(InvalidTerm::new(format_args!("there are {} pairs too many", pairs.left)));
+            return Err(InvalidTerm::new(format_args!("the term has {} more pairs than expected", pairs.left)));
         }
         if !is_map && self.reader.next()? != Token::Nil {
             return Err(InvalidTerm::new("the list is improper"));
@@ -145,7 +145,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
             token @ (Token::Map(_) | Token::Record { .. }) => self.pairs(&token, visitor),
             Token::Tuple(items) => self.sequence(Items::Terms(items), visitor),
             token @ (Token::Text(_) | Token::Nil | Token::List(_)) => self.items(token, None, visitor),
-            _ => self.wrong("data; `peer::erlang::Term` takes everything"),
+            _ => self.wrong("plain data (use `peer::erlang::Term` to accept any term)"),
         }
     }
 
@@ -165,7 +165,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         self.integer(&token, visitor)
     }
 
-    /// Serde would turn a float that is too large into infinity.
+    /// Rejects a float outside the range of `f32`, which serde would turn into infinity.
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         if matches!(self.next()?, Token::Float(number) if (number as f32).is_infinite()) {
             return self.wrong("a float in the range of `f32`");
@@ -195,7 +195,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
     }
 
-    /// `true`, `false`, `undefined` and `nil` are no strings: functions return them instead of one.
+    /// Rejects the atoms `true`, `false`, `undefined` and `nil`, because Erlang functions return them in place of a
+    /// string.
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         if let Token::Atom(atom) = self.next()?
             && (is_none(&atom) || atom == "true" || atom == "false")
@@ -210,7 +211,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
     }
 
-    /// A key that is no text is no field of a struct.
+    /// Passes a key that is not text in its printed form, so that it counts as an unknown field of the struct.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let all = self.reader.clone();
         if let Some(text) = self.reader.text()? {
@@ -240,7 +241,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
             Token::Atom(atom) if atom == "ok" || is_none(&atom) || self.is_result => visitor.visit_unit(),
-            // No arguments, or an empty tuple.
+            // `[]` (an empty argument list) and `{}` also count as `()`.
             Token::Nil | Token::Tuple(0) => visitor.visit_unit(),
             _ => self.wrong("`ok`"),
         }
@@ -285,7 +286,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         self.pairs(&token, visitor)
     }
 
-    /// A record is a tuple of its name and its fields.
+    /// Besides maps and lists of pairs, accepts an Erlang record: a tuple of the struct's name followed by its fields.
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
@@ -361,11 +362,11 @@ struct Pairs<'a, 'de> {
     of: &'a mut Deserializer<'de>,
     left: usize,
     is_map: bool,
-    /// Whether the last key has no value: in a list of options, `binary` is `{binary, true}`.
+    /// Whether the current key is a bare atom without a value. In an option list, `binary` means `{binary, true}`.
     is_flag: bool,
-    /// The keys of a native record, which precede all values.
+    /// A reader for the field names of a native record, which are encoded before all its values.
     field_names: Option<Reader<'de>>,
-    /// The last key.
+    /// The encoded current key, for error messages.
     key: &'de [u8],
 }
 
@@ -409,12 +410,12 @@ impl<'de> MapAccess<'de> for &mut Pairs<'_, 'de> {
     }
 }
 
-/// A variant: an atom, or a tuple that begins with it.
+/// An enum variant, encoded as an atom or as a tuple that begins with an atom.
 struct Variant<'a, 'de> {
     of: &'a mut Deserializer<'de>,
-    /// The whole term.
+    /// A reader positioned at the start of the variant's whole term.
     all: Reader<'de>,
-    /// The items behind the atom.
+    /// The number of tuple items after the variant's atom.
     items: usize,
     variant: Cow<'de, str>,
     is_result: bool,
@@ -445,7 +446,7 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
                 all.is_result = true;
                 seed.deserialize(&mut all)
             }
-            _ => all.wrong("a tuple of two"),
+            _ => all.wrong("a tuple of two items"),
         }
     }
 

@@ -6,7 +6,7 @@ use super::reader::{Reader, magnitude, signed};
 use super::value::{Atom, Pairs, Pid, Reference, Term};
 use crate::util::truncate;
 
-/// How many bytes an error shows of a term.
+/// The maximum number of bytes of a printed term in an error message.
 const SHOWN: usize = 200;
 
 /// Words that need quotes as atoms.
@@ -15,9 +15,9 @@ const RESERVED: [&str; 29] = [
     "else", "end", "fun", "if", "let", "maybe", "not", "of", "or", "orelse", "receive", "rem", "try", "when", "xor",
 ];
 
-/// The text of the first term in these bytes, for an error.
+/// Formats the first term in `bytes` for an error message, and truncates long output.
 pub(super) fn shown(bytes: &[u8]) -> String {
-    /// Takes only the beginning of a text.
+    /// A writer that keeps only the first `SHOWN` bytes.
     struct Short(String);
     impl Write for Short {
         fn write_str(&mut self, text: &str) -> fmt::Result {
@@ -77,7 +77,7 @@ fn list<T: Display>(f: &mut Formatter<'_>, items: impl IntoIterator<Item = T>) -
     Ok(())
 }
 
-/// The characters of a list that is a text in Latin-1.
+/// Returns the list as a string if it is not empty and all its items are printable Latin-1 characters.
 fn text(items: &[Term]) -> Option<String> {
     let char = |item: &Term| match item {
         Term::Integer(char) => u8::try_from(*char).ok().map(char::from).filter(|char| is_printable(*char)),
@@ -93,7 +93,7 @@ impl Display for Term {
             Self::Integer(number) => number.fmt(f),
             Self::BigInteger { is_negative, digits } => big(f, *is_negative, digits),
             Self::Float(number) => match format!("{number:?}").split_once('e') {
-                // Erlang has a point before every exponent.
+                // Erlang requires a decimal point before an exponent.
                 Some((digits, exponent)) if !digits.contains('.') => write!(f, "{digits}.0e{exponent}"),
                 _ => write!(f, "{number:?}"),
             },
@@ -161,7 +161,7 @@ impl Display for Term {
     }
 }
 
-/// So a failed `assert_eq!` shows what Erlang would.
+/// Implements `Debug` with Erlang's syntax, so that a failed `assert_eq!` shows terms as Erlang would.
 macro_rules! debug_as_term {
     ($($name:ident as $this:ident => $shown:expr),*) => {$(
         impl fmt::Debug for $name {
@@ -181,7 +181,7 @@ debug_as_term! {
     Pairs as pairs => &Term::Map(pairs.clone())
 }
 
-/// Larger integers than Rust has are shown in hexadecimal, as Erlang reads it.
+/// Formats a big integer. A value that does not fit in an `i128` is shown in Erlang's hexadecimal syntax.
 fn big(f: &mut Formatter<'_>, is_negative: bool, digits: &[u8]) -> fmt::Result {
     match magnitude(digits).and_then(|magnitude| signed(is_negative, magnitude)) {
         Some(number) => number.fmt(f),

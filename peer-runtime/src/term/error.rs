@@ -1,22 +1,23 @@
-//! Why a value is no term, or a term is not the value.
+//! The error type for conversions between Rust values and Erlang terms.
 
 use std::fmt;
 
 use super::display::shown;
 use super::reader::{Problem, Reader};
 
-/// The error of a value that is no term, and of a term that is not the value.
+/// The error returned when a value cannot be converted to an Erlang term, or a term cannot be converted to the
+/// requested type.
 ///
 /// ```
 /// let error = peer::erlang::Term::new(&f64::NAN).unwrap_err();
-/// assert_eq!(error.to_string(), "NaN is no float of Erlang");
+/// assert_eq!(error.to_string(), "NaN is not a valid Erlang float");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidTerm(Box<Why>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Why {
-    /// The fields around the value, the innermost first.
+    /// The path of field names that leads to the invalid value, innermost first.
     fields: Vec<String>,
     what: String,
 }
@@ -26,7 +27,7 @@ impl InvalidTerm {
         Self(Box::new(Why { fields: Vec::new(), what: what.to_string() }))
     }
 
-    /// Adds the field of the value: an encoded key.
+    /// Records that the error occurred inside the field with this encoded key.
     pub(super) fn within(mut self, key: &[u8]) -> Self {
         self.0.fields.push(Reader::new(key).atom().map_or_else(|_| shown(key), |name| name.into_owned()));
         self

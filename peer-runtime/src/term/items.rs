@@ -2,14 +2,15 @@
 
 use super::reader::Token;
 
-/// The items that are left.
+/// The remaining items of a sequence that is being deserialized.
 pub(super) enum Items<'a> {
     Terms(usize),
     Bytes(&'a [u8]),
 }
 
 impl<'a> Items<'a> {
-    /// The items of a list, a string or a binary. A tuple counts only where the length is fixed.
+    /// Returns the items of a list, a string or a binary. A tuple is accepted only if the target type has a fixed
+    /// length (`is_fixed`).
     pub(super) fn of(token: &Token<'a>, is_fixed: bool) -> Option<Self> {
         match *token {
             Token::Tuple(items) if is_fixed => Some(Self::Terms(items)),

@@ -1,15 +1,16 @@
-//! What the serializer and the deserializer agree on.
+//! The mapping rules that the serializer and the deserializer share.
 
 use super::reader::{Reader, Token};
 
-// The names of newtypes that both know. For other formats, they are newtypes as any other.
+// The names of the newtypes that get special treatment in Erlang terms. Other serde formats treat them as ordinary
+// newtypes.
 pub(super) const ATOM: &str = "peer::erlang::Atom";
 pub(super) const CHARLIST: &str = "peer::erlang::Charlist";
 pub(super) const NONE_AS_NIL: &str = "peer::erlang::NoneAsNil";
 pub(super) const TERM: &str = "peer::erlang::Term";
 
-/// The atom of a variant or of a struct: its name in `snake_case`, as serde's `rename_all` writes it. Only a name in
-/// `CamelCase` changes, not `GET` or `Elixir.Shape`.
+/// Returns the atom for a variant or struct name: the name in `snake_case`, as serde's `rename_all` writes it. Only
+/// `CamelCase` names are converted, so `GET` and `Elixir.Shape` stay unchanged.
 pub(super) fn snake(name: &str) -> impl Iterator<Item = char> {
     let capitals = name.chars().filter(|char| char.is_uppercase()).count();
     let is_camel = name.chars().all(char::is_alphanumeric) && (capitals == 1 || name.contains(char::is_lowercase));
@@ -25,12 +26,13 @@ pub(super) fn is_name(name: &str, atom: &str) -> bool {
     name == atom || snake(name).eq(atom.chars())
 }
 
-/// Whether an atom is `None`: in Erlang, or in Elixir.
+/// Whether an atom represents `None`: `undefined` in Erlang, or `nil` in Elixir.
 pub(super) fn is_none(atom: &str) -> bool {
     matches!(atom, "undefined" | "nil")
 }
 
-/// Whether an encoded value could be taken for a `None`, or for a value that is wrapped for that reason.
+/// Whether an encoded value must be wrapped as `{some, Value}`, because it could be mistaken for `None` or for such a
+/// wrapper.
 pub(super) fn needs_some(term: &[u8]) -> bool {
     let mut reader = Reader::new(term);
     match reader.next() {

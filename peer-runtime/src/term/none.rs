@@ -1,4 +1,4 @@
-//! Without the feature `erlang`, there are no terms.
+//! Stubs that replace the `term` module when the `erlang` feature is disabled.
 
 use serde::{Deserialize, Serialize};
 

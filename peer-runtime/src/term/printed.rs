@@ -1,17 +1,17 @@
-//! What an Erlang process asks to print. See "The Erlang I/O Protocol" of OTP.
+//! Parses the print requests of Erlang processes. See "The Erlang I/O Protocol" in the OTP documentation.
 
 use super::reader::Reader;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Printed<'a> {
-    /// An encoded text.
+    /// The text to print, as an encoded term.
     Text(&'a [u8]),
-    /// What a function returns for encoded arguments. The process that prints calls it.
+    /// A function call, with encoded arguments, that returns the text to print. The printing process makes the call.
     Result { module: String, function: String, arguments: &'a [u8] },
 }
 
 impl<'a> Printed<'a> {
-    /// `None` if this encoded request is another one.
+    /// Parses an encoded I/O request. Returns `None` if it is not a `put_chars` request.
     pub(crate) fn of(request: &'a [u8]) -> Option<Self> {
         let mut parts = Reader::new(request);
         let count = parts.tuple().ok()?;
@@ -19,7 +19,7 @@ impl<'a> Printed<'a> {
             return None;
         }
         if matches!(count, 3 | 5) {
-            // The encoding.
+            // Skip the character encoding.
             parts.skip().ok()?;
         }
         match count {

@@ -1,15 +1,17 @@
-//! Reads the bytes of terms, piece by piece and without copies.
+//! Reads encoded terms token by token, without copying.
 //!
-//! No piece promises more than the bytes behind it can hold, so a reader may allocate what a piece promises.
+//! Every length in a token is checked against the remaining input, so a caller can safely allocate for that length.
 
 use std::borrow::Cow;
 
 use super::tag;
 
-/// The most levels of a term. Recursive code behind [`Reader::skip`] needs no further check.
+/// The maximum nesting depth of a term. Recursive code needs no depth check of its own for a term that passed this
+/// limit.
 pub(super) const DEPTH: usize = 512;
 
-/// The most levels of a term that becomes a value of any type. Without optimisation, each level needs some KiB of stack.
+/// The maximum nesting depth of a term that is deserialized into a Rust value. In an unoptimised build, each level
+/// needs several KiB of stack.
 pub(super) const DEPTH_OF_VALUES: usize = 128;
 
 /// The longest name of an atom, in characters.
@@ -18,11 +20,11 @@ pub(super) const LONGEST_ATOM: usize = 255;
 /// Why bytes are not a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Problem {
-    #[error("the bytes end within a term")]
+    #[error("the input ends in the middle of a term")]
     Short,
     #[error("no term begins with the byte {0}")]
     Tag(u8),
-    #[error("the term has more than {0} levels")]
+    #[error("the term is nested more than {0} levels deep")]
     Deep(usize),
     #[error("the term contains an atom that is not UTF-8, or has more than {LONGEST_ATOM} characters")]
     Atom,
@@ -30,39 +32,39 @@ pub(crate) enum Problem {
     Float,
     #[error("the term contains a binary with a wrong number of bits")]
     Bits,
-    #[error("there are {0} bytes behind the term")]
+    #[error("there are {0} trailing bytes after the term")]
     Rest(usize),
     #[error("the term is not {0}")]
     Other(&'static str),
 }
 
-/// The beginning of a term. Its parts, if it has any, follow.
+/// The header of a term. If the term has nested parts, they follow as further tokens.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Token<'a> {
     Atom(Cow<'a, str>),
     Integer(i64),
-    /// An integer of any size: its absolute value, the lowest byte first.
+    /// An integer of any size. `digits` is its absolute value in little-endian order.
     Big {
         is_negative: bool,
         digits: &'a [u8],
     },
     Float(f64),
     Binary(&'a [u8]),
-    /// A binary whose last byte has only so many bits.
+    /// A bitstring: its bytes, and the number of bits used in the last byte.
     Bits(&'a [u8], u8),
-    /// A list of bytes.
+    /// An Erlang string: a list of small integers, stored as one byte each.
     Text(&'a [u8]),
     Nil,
-    /// So many items follow, and the tail, which is `Nil` for a proper list.
+    /// A list with this many items. The items follow, and then the tail, which is `Nil` for a proper list.
     List(usize),
     Tuple(usize),
-    /// So many keys follow, each with its value.
+    /// A map with this many pairs. Each key follows together with its value.
     Map(usize),
     /// A native record. The values of its fields follow.
     Record {
         fields: usize,
         is_exported: bool,
-        /// Encoded atoms: the module, the record, and each field.
+        /// The encoded atoms that name the module, the record, and each field.
         names: &'a [u8],
     },
     Pid {
@@ -76,13 +78,13 @@ pub(crate) enum Token<'a> {
         id: u64,
         creation: u32,
     },
-    /// The numbers are big-endian, the first one first.
+    /// A reference. `numbers` holds its 32-bit numbers in order, each big-endian.
     Reference {
         node: Cow<'a, str>,
         creation: u32,
         numbers: &'a [u8],
     },
-    /// A function, with all its bytes.
+    /// A function, as its complete encoding.
     Function(&'a [u8]),
 }
 
@@ -97,7 +99,7 @@ impl Token<'_> {
     }
 }
 
-/// The bytes that are not read yet.
+/// A cursor over encoded terms. It holds the bytes that have not been read yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader<'a>(&'a [u8]);
 
@@ -106,7 +108,7 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
-    /// Reads bytes that are one whole term of at most so many levels.
+    /// Creates a reader after checking that `bytes` is exactly one term, nested at most `depth` levels deep.
     pub(super) fn whole(bytes: &'a [u8], depth: usize) -> Result<Self, Problem> {
         let mut reader = Self::new(bytes);
         reader.check_depth(depth)?;
@@ -151,7 +153,7 @@ impl<'a> Reader<'a> {
         Ok(self.u32()? as usize)
     }
 
-    /// A number of parts with at least `each` bytes.
+    /// Returns `parts` after checking that the remaining input can hold that many parts of at least `each` bytes.
     fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
         if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Problem::Short) }
     }
@@ -165,7 +167,7 @@ impl<'a> Reader<'a> {
         };
         let name = self.take(length)?;
         let name = match tag {
-            // In Latin-1, each byte is the number of its character.
+            // In Latin-1, each byte is the code point of its character.
             tag::SMALL_ATOM | tag::ATOM if !name.is_ascii() => name.iter().map(|byte| char::from(*byte)).collect(),
             _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Problem::Atom)?),
         };
@@ -173,7 +175,7 @@ impl<'a> Reader<'a> {
         if is_long { Err(Problem::Atom) } else { Ok(name) }
     }
 
-    /// The next piece.
+    /// Reads the next token.
     pub(crate) fn next(&mut self) -> Result<Token<'a>, Problem> {
         let all = self.0;
         let tag = self.u8()?;
@@ -265,7 +267,7 @@ impl<'a> Reader<'a> {
                 Token::Function(&all[..all.len() - self.0.len()])
             }
             tag::NEW_FUNCTION => {
-                // The length counts itself.
+                // The length includes the four bytes of the length field itself.
                 let length = self.length()?.checked_sub(4).ok_or(Problem::Short)?;
                 self.take(length)?;
                 Token::Function(&all[..all.len() - self.0.len()])
@@ -274,8 +276,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The next piece, if it is an integer of at most 32 bits. Long lists have many, and this is much faster than
-    /// [`Reader::next`].
+    /// Reads the next token if it is an integer of at most 32 bits. This is much faster than [`Reader::next`], which
+    /// matters for long lists of integers.
     pub(super) fn small_integer(&mut self) -> Option<i64> {
         match self.0 {
             [tag::SMALL_INTEGER, byte, rest @ ..] => {
@@ -327,7 +329,7 @@ impl<'a> Reader<'a> {
         Ok(&all[..all.len() - self.0.len()])
     }
 
-    /// The first key that a map in the remaining terms has twice.
+    /// Searches the maps in the remaining terms for a duplicate key, and returns the first one found.
     pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
         let mut keys = Vec::new();
         while !self.0.is_empty() {
@@ -392,7 +394,7 @@ fn finite(float: f64) -> Result<f64, Problem> {
     if float.is_finite() { Ok(float) } else { Err(Problem::Float) }
 }
 
-/// A big integer, as a small one if it fits.
+/// Returns the token for a big integer: `Token::Integer` if the value fits in an `i64`, and `Token::Big` otherwise.
 fn big(is_negative: bool, digits: &[u8]) -> Token<'_> {
     let used = digits.iter().rposition(|digit| *digit != 0).map_or(0, |last| last + 1);
     let digits = &digits[..used];
@@ -402,7 +404,7 @@ fn big(is_negative: bool, digits: &[u8]) -> Token<'_> {
     }
 }
 
-/// The number with these digits, the lowest byte first, if it fits.
+/// Converts little-endian `digits` to a `u128`. Returns `None` if there are more than 16 of them.
 pub(super) fn magnitude(digits: &[u8]) -> Option<u128> {
     let mut bytes = [0; 16];
     bytes.get_mut(..digits.len())?.copy_from_slice(digits);

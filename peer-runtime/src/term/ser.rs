@@ -11,25 +11,25 @@ use crate::os::byte_vec;
 
 type Result<T = (), E = InvalidTerm> = std::result::Result<T, E>;
 
-/// How the next string or the next bytes are written.
+/// How the next string or byte slice is encoded.
 #[derive(Clone, Copy, Debug, Default)]
 enum Style {
     #[default]
     Binary,
     Atom,
-    /// As an atom, if it is short enough.
+    /// A map key: an atom if the string is short enough, and a binary otherwise.
     Key,
     Charlist,
-    /// The bytes are a term already.
+    /// The bytes are already an encoded term, and are copied unchanged.
     Term,
 }
 
-/// The last value, if what is around it depends on it.
+/// The kind of the most recently written value, which can affect how the enclosing value is encoded.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Last {
-    /// A `u8`: a sequence of nothing else becomes a binary.
+    /// A `u8`. A sequence that contains only `u8` values becomes a binary.
     Byte,
-    /// `()`: `Ok(())` is `ok`, as functions return it.
+    /// The unit value. `Ok(())` becomes the bare atom `ok`, as Erlang functions return it.
     Unit,
     #[default]
     Other,
@@ -41,11 +41,11 @@ pub(crate) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     style: Style,
     last: Last,
-    /// Whether the next value is an array. For serde it is a tuple, and for Erlang a list.
+    /// Whether the next value is a Rust array. Serde presents an array as a tuple, but it must become an Erlang list.
     is_array: bool,
     /// The atom for `None`.
     none: &'static str,
-    /// Whether it has written a map whose keys no struct has fixed.
+    /// Whether the output may contain a map with duplicate keys. Structs never set this, because their keys are fixed.
     may_repeat_keys: bool,
 }
 
@@ -61,13 +61,14 @@ impl<'a> Serializer<'a> {
         }
     }
 
-    /// Writes a value. Only its type says whether it is an array.
+    /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish them from tuples.
     pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.is_array = std::any::type_name::<T>().trim_start_matches('&').starts_with('[');
         value.serialize(self)
     }
 
-    /// Writes a value for another node, which would end or disconnect at a map with a repeated key.
+    /// Writes a value, and rejects maps with duplicate keys. Another node would exit or disconnect if it received such
+    /// a map.
     pub(crate) fn add_checked<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let start = self.out.len();
         self.add(value)?;
@@ -90,7 +91,7 @@ impl<'a> Serializer<'a> {
         writer::atom(self.out, &name.collect::<String>());
     }
 
-    /// The atom of a variant. Those of `Result` are what every Erlang function returns.
+    /// Writes the atom for an enum variant. `Result` uses Erlang's conventional `ok` and `error`.
     fn variant(&mut self, of: &str, variant: &str) {
         match (of, variant) {
             ("Result", "Err") => writer::atom(self.out, "error"),
@@ -161,7 +162,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
     fn serialize_f64(self, number: f64) -> Result {
         if !number.is_finite() {
-            return Err(Error::custom(format_args!("{number} is no float of Erlang")));
+            return Err(Error::custom(format_args!("{number} is not a valid Erlang float")));
         }
         writer::float(self.out, number);
         Ok(())
@@ -184,7 +185,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
         match std::mem::take(&mut self.style) {
-            // `Term` can contain what is no term: a float that is not finite.
+            // Validate the bytes, because a `Term` can hold an invalid value, such as a float that is not finite.
             Style::Term => self.out.extend_from_slice(Reader::whole(bytes, DEPTH)?.rest()),
             _ => writer::binary(self.out, bytes),
         }
@@ -192,7 +193,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
-        // Every empty sequence is a list.
+        // Write a byte sequence as a binary, unless it is empty: every empty sequence becomes a list.
         if let Some(bytes) = byte_vec::bytes(&items).filter(|bytes| !bytes.is_empty()) {
             (self.style, self.last) = (Style::Binary, Last::Other);
             return self.serialize_bytes(bytes);
@@ -207,7 +208,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(())
     }
 
-    /// Writes the value alone, or `{some, Value}` where it could be taken for a `None`.
+    /// Writes the bare value, or `{some, Value}` if the bare value could be mistaken for `None`.
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
         let start = self.out.len();
         self.inner(value)?;
@@ -298,7 +299,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(tuple)
     }
 
-    /// Serde does not know the length of a struct with `flatten`. Its keys are atoms, as those of other structs.
+    /// A map of unknown length is taken to be a struct with `flatten`, so its keys become atoms, as in other structs.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
         self.may_repeat_keys = true;
         let keys = if length.is_none() { Style::Key } else { Style::Binary };
@@ -322,18 +323,18 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     }
 }
 
-/// The parts of a list or of a map, whose number is written at the end.
+/// Serializes the elements of a list or a map. The element count is filled in at the end.
 #[derive(Debug)]
 pub(crate) struct Parts<'s, 'a> {
     of: &'s mut Serializer<'a>,
     start: usize,
     count: usize,
     has_only_bytes: bool,
-    /// Whether it is a tuple, whose length is written already.
+    /// Whether this is a tuple, whose length has already been written.
     is_tuple: bool,
     /// How keys that are strings are written.
     keys: Style,
-    /// Where the last key begins.
+    /// The offset in the output at which the most recent key begins.
     key: usize,
 }
 
@@ -371,7 +372,7 @@ impl ser::SerializeSeq for Parts<'_, '_> {
         }
         if self.has_only_bytes {
             out[start] = tag::BINARY;
-            // Each byte stands behind its tag.
+            // Each byte was written as a tagged small integer. Remove the tags to form the binary.
             let first = start + 5;
             for item in 0..self.count {
                 out[first + item] = out[first + 2 * item + 1];
@@ -418,7 +419,7 @@ impl ser::SerializeMap for Parts<'_, '_> {
     }
 }
 
-/// The items of a tuple, whose number is written already.
+/// Serializes the items of a tuple whose length has already been written.
 #[derive(Debug)]
 pub(crate) struct Items<'s, 'a>(&'s mut Serializer<'a>);
 

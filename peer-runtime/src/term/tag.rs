@@ -1,4 +1,4 @@
-//! The first bytes of terms: erts, "External Term Format".
+//! The tag bytes with which encoded terms begin. See "External Term Format" in the ERTS documentation.
 
 pub(super) const RECORD: u8 = 67;
 pub(super) const NEW_FLOAT: u8 = 70;
@@ -30,5 +30,5 @@ pub(super) const MAP: u8 = 116;
 pub(super) const ATOM_UTF8: u8 = 118;
 pub(super) const SMALL_ATOM_UTF8: u8 = 119;
 pub(super) const V4_PORT: u8 = 120;
-/// Before every term that stands alone.
+/// The version byte, which precedes every top-level term.
 pub(crate) const VERSION: u8 = 131;

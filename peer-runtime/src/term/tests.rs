@@ -1,4 +1,4 @@
-//! Which term each Rust value is, which terms each Rust type accepts, and what hostile bytes do.
+//! Tests for the term that each Rust value becomes, the terms that each Rust type accepts, and malformed input.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -88,7 +88,7 @@ fn term<T: Serialize + ?Sized>(value: &T) -> Term {
     Term::new(value).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// The value is this term, and the term is this value again.
+/// Asserts that `value` becomes the term that prints as `text`, and that the term converts back to `value`.
 #[track_caller]
 fn is<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, text: &str) {
     let term = term(&value);
@@ -158,7 +158,7 @@ fn lists_tuples_and_maps() {
     is(vec!['a', 'b'], r#""ab""#);
     is(vec!['a', '日'], "[97,26085]");
     is(BTreeSet::from([7_u64]), "[7]");
-    // Bytes are a binary. A `Vec` says nothing about the type of items that it does not have.
+    // Bytes become a binary. An empty `Vec` becomes a list, because serde does not reveal its item type.
     is(vec![1_u8, 2], "<<1,2>>");
     is(vec![vec![1_u8], vec![]], "[<<1>>,[]]");
     is(Vec::<u8>::new(), "[]");
@@ -224,7 +224,7 @@ fn reference() -> Reference {
     Reference { node: Atom::new("a@host"), creation: 7, numbers: vec![1, 2, 3] }
 }
 
-/// One of each kind.
+/// Returns sample terms of the various kinds.
 fn all_terms() -> Vec<Term> {
     let (one, atom) = (Term::Integer(1), |name| Term::Atom(Atom::new(name)));
     let function = [&[tag::EXPORT][..], b"\x77\x05lists\x77\x03map\x61\x02"].concat();
@@ -273,11 +273,11 @@ fn the_types_of_this_module_survive_every_encoding() {
     is(Charlist::new("abc"), r#""abc""#);
     is(pid(), "<a@host.85.1>");
     is(reference(), "#Ref<a@host.3.2.1>");
-    assert_eq!(term(&5).get::<Pid>().unwrap_err().to_string(), "5 is no Pid");
+    assert_eq!(term(&5).get::<Pid>().unwrap_err().to_string(), "5 is not a Pid");
     assert_eq!(term("ok").get::<Atom>().unwrap_err().to_string(), r#"expected an atom, got <<"ok">>"#);
 }
 
-/// The term with this text: `Name`s are atoms.
+/// Returns the atom `name` as a term.
 fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))
 }
@@ -356,10 +356,10 @@ fn an_error_names_the_field_and_shows_the_term() {
         load: f32,
     }
     let error = |load| Term::new(&Outer { limits: vec![Inner { load }] }).unwrap_err().to_string();
-    assert_eq!(error(f32::NAN), "field `limits.load`: NaN is no float of Erlang");
-    assert_eq!(error(f32::INFINITY), "field `limits.load`: inf is no float of Erlang");
+    assert_eq!(error(f32::NAN), "field `limits.load`: NaN is not a valid Erlang float");
+    assert_eq!(error(f32::INFINITY), "field `limits.load`: inf is not a valid Erlang float");
     let error = Term::new(&HashMap::from([("a", f64::NAN)])).unwrap_err().to_string();
-    assert_eq!(error, r#"field `<<"a">>`: NaN is no float of Erlang"#);
+    assert_eq!(error, r#"field `<<"a">>`: NaN is not a valid Erlang float"#);
     assert_eq!(Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(), Problem::Float.to_string());
     let long = Atom::new("é".repeat(256));
     assert_eq!(Term::new(&long).unwrap_err().to_string(), "an atom has at most 255 characters");
@@ -371,7 +371,7 @@ fn an_error_names_the_field_and_shows_the_term() {
     let outer = term(&BTreeMap::from([("limits", vec![BTreeMap::from([("load", "high")])])]));
     let why = r#"field `<<"limits">>.<<"load">>`: expected a float, got <<"high">>"#;
     refuses::<Outer>(&outer, why);
-    // What a function returns instead of a value is not taken for one.
+    // An atom or error tuple that a function returns on failure is not mistaken for a value.
     refuses::<String>(&false, "expected a text, got false");
     refuses::<String>(&None::<u8>, "expected a text, got undefined");
     refuses::<Vec<String>>(&(atom("error"), atom("enoent")), "expected a list, got {error,enoent}");
@@ -389,7 +389,7 @@ fn an_error_names_the_field_and_shows_the_term() {
         "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, `GET`, `Elixir.Shape`";
     refuses::<Shape>(&atom("square"), why);
     refuses::<Shape>(&(atom("circle"), 1, 2), "expected an atom and a map, got {circle,1,2}");
-    // Serde reads such a type without its name.
+    // Serde reads an untagged enum without passing on the newtype name, so such an enum cannot contain a `Term`.
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(untagged)]
     enum Any {

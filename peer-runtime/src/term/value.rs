@@ -1,4 +1,4 @@
-//! Terms as values: a tree, and its bytes.
+//! The Rust types that represent Erlang terms, and their conversion to and from bytes.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -22,7 +22,8 @@ use super::writer;
 pub struct Atom(Cow<'static, str>);
 
 impl Atom {
-    /// The atom of this name. A call or a message that contains it fails if the name has more than 255 characters.
+    /// Creates the atom with this name. If the name has more than 255 characters, any call or message that contains the
+    /// atom fails.
     pub fn new(name: impl Into<Cow<'static, str>>) -> Self {
         Self(name.into())
     }
@@ -49,7 +50,8 @@ impl PartialEq<&str> for Atom {
     }
 }
 
-/// A text for functions that take a string of Erlang, which is a list of characters. A `String` becomes a binary.
+/// Text that is encoded as an Erlang string, which is a list of characters. Use it for functions that expect such a
+/// string, because a plain `String` is encoded as a binary.
 ///
 /// ```
 /// use peer::erlang::{Charlist, Term};
@@ -62,7 +64,7 @@ impl PartialEq<&str> for Atom {
 pub struct Charlist(String);
 
 impl Charlist {
-    /// The text as a list of characters.
+    /// Creates a charlist from `text`.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
@@ -73,7 +75,7 @@ impl Charlist {
     }
 }
 
-/// A value for Elixir: each `None` in it becomes `nil` instead of `undefined`.
+/// A wrapper for values that are sent to Elixir: each `None` inside is encoded as `nil` instead of `undefined`.
 ///
 /// [`Erlang::none_as_nil`](crate::erlang::Erlang::none_as_nil) does this for everything that a test sends to a peer.
 ///
@@ -102,18 +104,18 @@ pub struct Pid {
     pub(crate) node: Atom,
     pub(crate) id: u32,
     pub(crate) serial: u32,
-    /// Another one after each start of the node.
+    /// The creation number of the node, which changes each time the node starts.
     pub(crate) creation: u32,
 }
 
 impl Pid {
-    /// The name of the node of the process.
+    /// Returns the name of the node on which the process runs.
     pub fn node(&self) -> &Atom {
         &self.node
     }
 }
 
-/// A reference: a value that is unique in all nodes.
+/// An Erlang reference: a value that is unique across all nodes.
 ///
 /// ```
 /// use peer::erlang::{Reference, Term};
@@ -129,10 +131,10 @@ pub struct Reference {
     pub(crate) numbers: Vec<u32>,
 }
 
-/// Any term of Erlang.
+/// Any Erlang term.
 ///
-/// Most values need no `Term`: calls take and return every serde type. It is for what these cannot say, and for terms of
-/// unknown shape. `Display` shows it as Erlang's shell does.
+/// You rarely need a `Term`, because calls accept and return any serde type. Use it for terms that serde types cannot
+/// express, and for terms of unknown shape. `Display` formats a term as the Erlang shell does.
 ///
 /// ```
 /// use peer::erlang::{Atom, Term};
@@ -144,32 +146,32 @@ pub struct Reference {
 #[derive(Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Term {
-    /// A constant.
+    /// An atom, which is a named constant.
     Atom(Atom),
-    /// An integer of 64 bits.
+    /// An integer that fits in an `i64`.
     Integer(i64),
-    /// A larger integer.
+    /// An integer that does not fit in an `i64`.
     BigInteger {
-        /// Whether it is below zero.
+        /// Whether the integer is negative.
         is_negative: bool,
-        /// Its absolute value, the lowest byte first.
+        /// The absolute value, as little-endian bytes.
         digits: Vec<u8>,
     },
     /// A float, which is never infinite.
     Float(f64),
-    /// Bytes: also the strings of Elixir.
+    /// A binary. Elixir strings are binaries, too.
     Binary(Vec<u8>),
-    /// Bytes, and how many bits the last one has.
+    /// A bitstring: its bytes, and the number of bits used in the last byte.
     Bits(Vec<u8>, u8),
     /// A tuple.
     Tuple(Vec<Term>),
-    /// A list: also the strings of Erlang.
+    /// A proper list. Erlang strings are lists, too.
     List(Vec<Term>),
     /// A list with a tail that is not a list.
     ImproperList(Vec<Term>, Box<Term>),
     /// A map.
     Map(Pairs),
-    /// A process.
+    /// A process identifier.
     Pid(Pid),
     /// A port: its node, number and creation.
     Port(Atom, u64, u32),
@@ -179,16 +181,16 @@ pub enum Term {
     Function(Vec<u8>),
     /// A native record, from OTP 29 on. Older nodes cannot read it.
     Record {
-        /// The module that defines it, and its name.
+        /// The module that defines the record, and the record's name.
         name: Box<(Atom, Atom)>,
-        /// Whether other modules may use it.
+        /// Whether other modules may use the record.
         is_exported: bool,
         /// The fields, in the order of the definition.
         fields: Vec<(Atom, Term)>,
     },
 }
 
-/// The pairs of a map. Their order does not count.
+/// The key-value pairs of a map. Comparisons ignore their order.
 ///
 /// ```
 /// use peer::erlang::{Pairs, Term};
@@ -208,7 +210,7 @@ impl PartialEq for Pairs {
 impl Eq for Term {}
 
 impl Term {
-    /// Reads one term without its version.
+    /// Decodes one term that has no version byte.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Problem> {
         Self::read(&mut Reader::whole(bytes, DEPTH)?)
     }
@@ -231,7 +233,8 @@ impl Term {
         Ok(Self::Record { name, is_exported, fields })
     }
 
-    /// Reads one term. The reader is from [`Reader::whole`], so the depth is bounded, and so is the memory.
+    /// Reads one term. The reader must come from [`Reader::whole`], which bounds the recursion depth and the memory
+    /// use.
     fn read(reader: &mut Reader<'_>) -> Result<Self, Problem> {
         if let Some(number) = reader.small_integer() {
             return Ok(Self::Integer(number));
@@ -273,7 +276,7 @@ impl Term {
         })
     }
 
-    /// Appends the term without its version.
+    /// Appends the encoded term without the version byte.
     pub(crate) fn append(&self, out: &mut Vec<u8>) {
         match self {
             Self::Atom(atom) => writer::atom(out, &atom.0),
@@ -333,7 +336,7 @@ impl Reference {
 
 impl Serialize for Term {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        /// Makes serde take the bytes at once.
+        /// A wrapper that makes serde write the bytes as one slice, not one by one.
         struct Bytes(Vec<u8>);
         impl Serialize for Bytes {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -348,12 +351,12 @@ impl Serialize for Term {
 
 impl<'de> Deserialize<'de> for Term {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// Receives the struct, and then its bytes.
+        /// A visitor that first receives the newtype struct, and then the encoded term inside it.
         struct Bytes;
         impl<'de> Visitor<'de> for Bytes {
             type Value = Term;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a term, which types with `flatten`, `tag` or `untagged` cannot contain")
+                f.write_str("an Erlang term (not supported inside types that use `flatten`, `tag` or `untagged`)")
             }
             fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Term, D::Error> {
                 deserializer.deserialize_bytes(self)
@@ -377,7 +380,7 @@ macro_rules! terms {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 match Term::deserialize(deserializer)? {
                     Term::$type(value) => Ok(value),
-                    other => Err(serde::de::Error::custom(format_args!("{other} is no {}", stringify!($type)))),
+                    other => Err(serde::de::Error::custom(format_args!("{other} is not a {}", stringify!($type)))),
                 }
             }
         }

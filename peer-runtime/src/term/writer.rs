@@ -1,4 +1,4 @@
-//! Appends terms to a buffer, in the forms that every release since OTP 25 reads.
+//! Appends encoded terms to a buffer, in formats that OTP 25 and later can read.
 
 use super::tag;
 use crate::util::buffers;
@@ -6,7 +6,7 @@ use crate::util::buffers;
 /// The term `true`.
 pub(super) const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
 
-/// The terms of all bytes: the items of strings and binaries.
+/// The encoded integer term for each byte value. Used to deserialize the items of strings and binaries.
 pub(super) static BYTES: [[u8; 2]; 256] = {
     let mut bytes = [[tag::SMALL_INTEGER, 0]; 256];
     let mut byte = 0;
@@ -17,7 +17,7 @@ pub(super) static BYTES: [[u8; 2]; 256] = {
     bytes
 };
 
-/// Appends an atom. Readers refuse one of more than 255 characters.
+/// Appends an atom. The length is not checked here, but decoders reject atoms of more than 255 characters.
 pub(crate) fn atom(out: &mut Vec<u8>, name: &str) {
     let name = &name.as_bytes()[..name.len().min(u16::MAX.into())];
     match u8::try_from(name.len()) {
@@ -30,7 +30,7 @@ pub(crate) fn atom(out: &mut Vec<u8>, name: &str) {
     out.extend_from_slice(name);
 }
 
-/// Appends the beginning of a tuple with so many items, which follow.
+/// Appends the header of a tuple. The caller must then append `items` terms.
 pub(crate) fn tuple(out: &mut Vec<u8>, items: usize) {
     match u8::try_from(items) {
         Ok(items) => out.extend([tag::SMALL_TUPLE, items]),
@@ -38,7 +38,7 @@ pub(crate) fn tuple(out: &mut Vec<u8>, items: usize) {
     }
 }
 
-/// Appends the beginning of a list with so many items, which follow, and behind them [`nil`].
+/// Appends the header of a list. The caller must then append `items` terms, followed by [`nil`].
 pub(crate) fn list(out: &mut Vec<u8>, items: usize) {
     long(out, tag::LIST, items);
 }
@@ -47,7 +47,7 @@ pub(crate) fn nil(out: &mut Vec<u8>) {
     out.push(tag::NIL);
 }
 
-/// Appends the beginning of a map: so many keys follow, each with its value.
+/// Appends the header of a map. The caller must then append `pairs` keys, each followed by its value.
 pub(crate) fn map(out: &mut Vec<u8>, pairs: usize) {
     long(out, tag::MAP, pairs);
 }
@@ -63,7 +63,7 @@ pub(crate) fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
     buffers::extend(out, bytes);
 }
 
-/// Appends a string as Erlang's own functions take it: a list of characters.
+/// Appends `text` as an Erlang string, which is a list of characters.
 pub(crate) fn text(out: &mut Vec<u8>, text: &str) {
     if !text.is_empty() {
         list(out, text.chars().count());
@@ -83,7 +83,7 @@ pub(crate) fn integer(out: &mut Vec<u8>, number: i128) {
     }
 }
 
-/// Appends an integer beyond 32 bits: its absolute value, the lowest byte first.
+/// Appends an integer that needs more than 32 bits. `digits` is its absolute value in little-endian order.
 pub(crate) fn big(out: &mut Vec<u8>, is_negative: bool, digits: &[u8]) {
     let used = digits.iter().rposition(|digit| *digit != 0).map_or(0, |last| last + 1);
     match u8::try_from(used) {
@@ -105,7 +105,8 @@ fn long(out: &mut Vec<u8>, tag: u8, length: usize) {
     out.extend(length_of(length));
 }
 
-/// A length as terms have it. Longer terms exceed the limit of every frame.
+/// Encodes a length as four big-endian bytes. A larger length saturates, which is harmless because such a term exceeds
+/// every frame limit.
 pub(super) fn length_of(length: usize) -> [u8; 4] {
     u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes()
 }
@@ -132,7 +133,7 @@ pub(crate) fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
 
 pub(crate) fn reference(out: &mut Vec<u8>, node: &str, creation: u32, numbers: &[u32]) {
     out.push(tag::NEWER_REFERENCE);
-    // Erlang makes references of at most five numbers.
+    // The count fits in a `u16`, because Erlang references have at most five numbers.
     out.extend(u16::try_from(numbers.len()).unwrap_or(u16::MAX).to_be_bytes());
     atom(out, node);
     out.extend(creation.to_be_bytes());

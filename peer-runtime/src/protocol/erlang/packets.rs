@@ -1,5 +1,5 @@
-//! Terms over a socket within this process, each behind its length: one end of a control connection that distribution
-//! carries.
+//! Sends and receives length-prefixed terms over an in-process socket. The socket is the local end of a control
+//! connection that runs over Erlang distribution.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,19 +16,21 @@ pub(crate) struct Packets {
 }
 
 impl Packets {
-    /// The other end is for a node or a control process.
+    /// Creates a socket pair. The first socket is for a node or a control process, and the second is for
+    /// `Packets::new`.
     pub(crate) fn pair() -> io::Result<(OwnedFd, Blocking)> {
         let (other, own) = Blocking::pair()?;
         own.set_nonblocking(true)?;
         Ok((other.into(), own))
     }
 
-    /// Call it on the I/O thread.
+    /// Wraps `socket`. Must be called on the I/O thread.
     pub(crate) fn new(socket: Blocking) -> io::Result<Self> {
         Ok(Self { socket: UnixStream::from_std(socket)?, received: Vec::new() })
     }
 
-    /// Waits for a term, and returns it without its version; `None` at the end. Loses nothing if it is dropped.
+    /// Waits for the next term, and returns it without the version byte. Returns `None` at the end of the stream. This
+    /// method is cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Vec<u8>> {
         loop {
             if let Some((length, rest)) = self.received.split_first_chunk::<4>() {
@@ -45,7 +47,7 @@ impl Packets {
                 Ok(0) => return None,
                 Ok(bytes) => {
                     self.received.extend_from_slice(&buffer[..bytes]);
-                    // One that sends without pause must not keep the I/O thread busy.
+                    // Yield after a full buffer, so that a sender that never pauses cannot monopolise the I/O thread.
                     if bytes == buffer.len() {
                         tokio::task::yield_now().await;
                     }
@@ -56,7 +58,7 @@ impl Packets {
         }
     }
 
-    /// Sends a term without its version.
+    /// Sends a term. `term` must not include the version byte, which this method adds.
     pub(crate) async fn send(&self, term: &[u8]) -> io::Result<()> {
         let length = u32::try_from(term.len() + 1).map_err(io::Error::other)?.to_be_bytes();
         write_all(&self.socket, &[&length, &[tag::VERSION][..], term].concat()).await

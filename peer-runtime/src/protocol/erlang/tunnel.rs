@@ -1,5 +1,5 @@
-//! The frames of a Rust node over distribution. A process on each side sends them to the other one, as binaries. An empty
-//! binary ends a direction.
+//! Tunnels the frames of a Rust node through Erlang distribution. An Erlang process on each side sends the bytes to its
+//! counterpart as binaries. An empty binary closes one direction.
 
 use std::io;
 use std::os::unix::net::UnixStream as Blocking;
@@ -13,15 +13,16 @@ use crate::term::reader::{self, Token};
 use crate::term::{Pid, writer};
 use crate::util::timeouts::Deadline;
 
-/// The most bytes in one message.
+/// The maximum number of bytes in one message.
 const CHUNK: usize = 64 << 10;
 
-/// Sends what arrives on `socket` to a process. At the end of the socket, closes this direction.
+/// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file, closes this direction of
+/// the tunnel.
 pub(crate) async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()> {
     let (socket, mut buffer) = (Reader::new(socket.into())?, vec![0; CHUNK]);
     while let bytes @ 1.. = socket.read(&mut buffer).await? {
         send_binary(&buffer[..bytes], member, to).await;
-        // A node that sends without pause must not keep the I/O thread busy.
+        // Yield, so that a node that sends without pause cannot monopolise the I/O thread.
         tokio::task::yield_now().await;
     }
     send_binary(&[], member, to).await;
@@ -34,8 +35,8 @@ async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
     member.send_and_flush(to, message).await;
 }
 
-/// Writes what `process` receives to `socket`, until the other side closes this direction. Fails if the process that it
-/// monitors is down.
+/// Writes the binaries that `process` receives to `socket`, until the other side closes this direction of the tunnel.
+/// Fails if the remote process that `process` monitors goes down.
 pub(crate) async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
     while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await {

@@ -1,7 +1,7 @@
 //! The dialect of OTP's `peer` module, so that an Erlang node can be the other end of a control connection.
 //!
-//! It is translated where bytes enter and leave this process. So everything behind the connection handles the messages of
-//! this crate only. Messages that Erlang nodes do not have are dropped.
+//! The dialect is translated where bytes enter and leave this process, so all other code handles only this crate's
+//! messages. Messages that have no Erlang equivalent are dropped.
 
 use crate::api::codec::Encoding;
 use crate::api::mailbox::Target;
@@ -16,11 +16,11 @@ mod stream;
 
 pub(crate) use stream::{Decoder, Framing};
 
-/// Translates what this process sends.
+/// Translates outgoing frames into the terms of OTP's `peer` module.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Encoder {
     pub(crate) framing: Framing,
-    /// Appends the term for a message. Appends nothing if Erlang has no such message.
+    /// Appends the term for a message. Appends nothing if the message has no Erlang equivalent.
     pub(crate) translate: fn(&[u8], &mut Vec<u8>),
 }
 
@@ -46,11 +46,11 @@ impl Encode for Encoder {
     }
 }
 
-// What an origin sends, and what a peer receives.
+// Messages from an origin to its peer.
 
 /// Appends the term for a message from an origin to its peer.
 pub(crate) fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
-    // This process has written it.
+    // Decoding cannot fail, because this process encoded the frame itself.
     let Ok((message, payload)) = message::decode::<ToPeer<'_>>(frame) else { return };
     match message {
         ToPeer::Call { seq, function } => {
@@ -100,7 +100,7 @@ fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
     let to = match to {
         Target::Name(name) => Term::Atom(Atom::new(name.clone())),
         Target::Term(to) => to.clone(),
-        // No process of Erlang has such an address.
+        // An address identifies a Rust mailbox, never an Erlang process, so drop the message.
         Target::Address { .. } => return,
     };
     begin(out, 3, "message");
@@ -108,7 +108,7 @@ fn write_message(to: &Target, content: &[u8], out: &mut Vec<u8>) {
     buffers::extend(out, content);
 }
 
-/// Reads the recipient of a message: a name, a pid, or the address of a mailbox, which a call has taken to Erlang.
+/// Reads the recipient of a message: a name, a pid, or a mailbox address that was passed to Erlang in a call.
 fn read_target(to: &[u8]) -> Result<Target, Problem> {
     #[derive(serde::Deserialize)]
     struct Address {
@@ -153,11 +153,11 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
     Ok(())
 }
 
-// What a peer sends, and what an origin receives.
+// Messages from a peer to its origin.
 
 /// Appends the term for a message from a peer to its origin.
 pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
-    // This process has written it.
+    // Decoding cannot fail, because this process encoded the frame itself.
     let Ok((message, payload)) = message::decode::<ToOrigin<'_>>(frame) else { return };
     match message {
         ToOrigin::Started { node } => {
@@ -172,7 +172,7 @@ pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
             reply(seq, class, out);
             buffers::extend(out, payload);
         }
-        // `{Reason, Stack}`, as all exceptions.
+        // Encode the refusal as `{Reason, Stack}`, the form that all exceptions have.
         ToOrigin::Refused { seq, text, .. } => {
             reply(seq, "error", out);
             writer::tuple(out, 2);
@@ -218,7 +218,8 @@ pub(crate) fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Probl
     Ok(())
 }
 
-/// Replaces a term from a peer that exceeds the limit, so that only its own operation fails.
+/// Appends a substitute message for a term from a peer that exceeds the frame limit, so that only the affected
+/// operation fails.
 pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(head)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
@@ -228,7 +229,7 @@ pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<
             message::header(&ToOrigin::Refused { seq: reader.unsigned()?, refusal: Refusal::TooLarge, text }, out);
         }
         ("message", 3) => message::header(&ToOrigin::Note { text: &format!("dropped: {text}") }, out),
-        // Its sender waits for an answer.
+        // The sender of an I/O request waits for an answer, so replace the request instead of dropping it.
         ("io_request", 4) => {
             message::header(&ToOrigin::IoRequest, out);
             out.extend([reader.skip()?, reader.skip()?].concat());
@@ -240,10 +241,11 @@ pub(crate) fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<
     Ok(())
 }
 
-/// The type of a message from an Erlang node, for errors.
-const TERM: &str = "term of Erlang";
+/// The type name that error messages show for a message from an Erlang node.
+const TERM: &str = "Erlang term";
 
-/// The term without its version. Each of its parts is checked where it is read.
+/// Checks the version byte, and returns a reader for the rest of the term. The parts of the term are validated as they
+/// are read.
 fn begun(term: &[u8]) -> Result<Reader<'_>, Problem> {
     let term = term.strip_prefix(&[tag::VERSION]).ok_or(Problem::Other("of a known version"))?;
     Ok(Reader::new(term))

@@ -17,7 +17,7 @@ use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
 use crate::util::timeouts::Deadline;
 
-/// Replies that wait for the next one are sent at the latest when the queue has this many bytes.
+/// Replies are held back for batching only until the send queue reaches this many bytes.
 const HELD: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(crate) struct Incoming {
 }
 
 impl Incoming {
-    /// Reads more bytes, and returns their number; 0 at the end of the connection and after an error.
+    /// Reads more bytes, and returns how many were read. Returns 0 at the end of the connection or after an error.
     pub(crate) fn fill(&mut self) -> usize {
         loop {
             match rustix::io::read(&self.fd, self.stream.spare()) {
@@ -41,8 +41,8 @@ impl Incoming {
         }
     }
 
-    /// Acknowledges messages that have no reply, if the other end holds back its next message until then. A reply
-    /// acknowledges its call by itself.
+    /// Sends a TCP acknowledgement at once if the other end delays its next message until it gets one. Only messages
+    /// without a reply need this, because a reply carries the acknowledgement of its call.
     pub(crate) fn acknowledge(&self) {
         if self.stream.is_delayed() {
             os::acknowledge(&self.fd);
@@ -64,16 +64,17 @@ impl Incoming {
     }
 }
 
-/// The sending end. If several threads send at the same time, the first one writes for all of them.
+/// The node's sending end of the connection. If several threads send at the same time, the first thread writes the data
+/// of all of them.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     fd: OwnedFd,
     state: Mutex<SendQueue>,
-    /// Notified when no thread sends.
+    /// Notified when a thread stops sending.
     idle: Condvar,
     /// Called when the connection is lost.
     lost: fn() -> !,
-    /// Set if the origin speaks another dialect.
+    /// The encoder for outgoing frames. Set only if the origin speaks another dialect.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
@@ -81,9 +82,9 @@ pub(crate) struct Outgoing {
 struct SendQueue {
     queue: Vec<u8>,
     sending: bool,
-    /// Threads that wait for the end of `sending`.
+    /// The number of threads that are waiting for `sending` to become false.
     waiting: usize,
-    /// The last message is queued: later ones are dropped.
+    /// Whether the final message has been queued. Later messages are dropped.
     finished: bool,
 }
 
@@ -92,14 +93,14 @@ impl Outgoing {
         Self { fd, lost, state: Mutex::default(), idle: Condvar::new(), dialect: OnceLock::new() }
     }
 
-    /// Translates everything from here on.
+    /// Makes `encoder` translate all frames that are sent from now on.
     pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
-        // Called once, before anything is sent.
+        // `set` cannot fail: this method is called once, before anything is sent.
         let _ = self.dialect.set(Box::new(encoder));
     }
 
-    /// Queues what `write` appends; the next [`flush`](Self::flush) sends it. Returns false if the queue is too long to
-    /// wait for that.
+    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns false if the queue
+    /// is now so long that it should be flushed at once.
     pub(crate) fn hold(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut state = self.state.lock();
         if !state.finished {
@@ -128,7 +129,8 @@ impl Outgoing {
         self.send_all(self.state.lock());
     }
 
-    /// Does what [`flush_if_idle`](Self::flush_if_idle) does, for the thread that has to read next.
+    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe for the thread that must read next: it does not block on a
+    /// half-duplex connection.
     pub(crate) fn flush_before_read(&'static self) {
         if let Some(encoder) = self.dialect.get().filter(|encoder| encoder.is_half_duplex()) {
             return self.flush_without_blocking(&**encoder);
@@ -136,8 +138,8 @@ impl Outgoing {
         self.flush_if_idle();
     }
 
-    /// Leaves to a new thread what the socket does not take at once. OTP's origin does not read while its own write
-    /// blocks, so both sides would wait for ever.
+    /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP origin does not read
+    /// while its own write blocks, so a blocking write here could deadlock both sides.
     fn flush_without_blocking(&'static self, encoder: &dyn Encode) {
         let mut state = self.state.lock();
         if state.sending || state.finished || state.queue.is_empty() {
@@ -145,7 +147,7 @@ impl Outgoing {
         }
         let bytes = encoder.encode(&state.queue);
         buffers::clear(&mut state.queue);
-        // The thread notices a lost connection.
+        // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost connection.
         let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
         if sent == bytes.len() {
             return buffers::recycle(bytes);
@@ -163,7 +165,8 @@ impl Outgoing {
         }
     }
 
-    /// Sends the queue and `last`, and drops later messages. Waits at most until `deadline`: the origin may not read.
+    /// Sends the queue followed by `last`, and drops all later messages. Waits only until `deadline`, because the
+    /// origin may have stopped reading.
     pub(crate) fn finish(&'static self, last: &[u8], deadline: Deadline) {
         let mut state = self.state.lock();
         if !state.finished {
@@ -177,7 +180,8 @@ impl Outgoing {
         }
         let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
         self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
-        // An exit with unread input resets a TCP connection, and the kernel drops what it has not sent.
+        // Wait until the kernel has sent everything: exiting with unread input resets a TCP connection, which discards
+        // unsent data.
         if os::be_writable_when_sent(&self.fd) {
             let left = Timespec::try_from(deadline.left()).ok();
             let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
@@ -205,8 +209,8 @@ impl Outgoing {
         state
     }
 
-    /// Sends until the queue is empty, or until another thread waits to continue. Does nothing if another thread is
-    /// sending.
+    /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if another thread is
+    /// already sending.
     fn send_all<'a>(&'a self, mut state: MutexGuard<'a, SendQueue>) {
         if state.sending || state.queue.is_empty() {
             return;
@@ -220,7 +224,7 @@ impl Outgoing {
             buffers::clear(&mut bytes);
             state = self.state.lock();
             if state.queue.is_empty() {
-                // The next sender needs no new buffer.
+                // Put the emptied buffer back, so that the next sender does not have to allocate.
                 std::mem::swap(&mut bytes, &mut state.queue);
             }
             if state.waiting > 0 {
@@ -228,7 +232,8 @@ impl Outgoing {
             }
         }
         state.sending = false;
-        // `finish` waits, too. Each notification is a system call.
+        // Notify only if a thread waits, because each notification is a system call. `finish` also waits, but is not
+        // counted in `waiting`.
         let is_awaited = state.waiting > 0 || state.finished;
         drop(state);
         if is_awaited {
@@ -236,7 +241,8 @@ impl Outgoing {
         }
     }
 
-    /// Writes all bytes. After an error the connection is lost: the origin cannot read anything after half a frame.
+    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read anything after a partial
+    /// frame.
     fn write_all(&self, bytes: &[u8]) {
         if let Some(encoder) = self.dialect.get() {
             let bytes = encoder.encode(bytes);
@@ -257,8 +263,8 @@ impl Outgoing {
     }
 }
 
-/// Connects to the first address that answers before `deadline`. A connection without data for `silence` counts as
-/// closed.
+/// Connects to the first address that answers before `deadline`. If the connection later carries no data for the
+/// duration `silence`, it counts as closed.
 pub(crate) fn connect(
     addresses: &[SocketAddr],
     deadline: Deadline,
@@ -266,7 +272,7 @@ pub(crate) fn connect(
 ) -> io::Result<(OwnedFd, OwnedFd)> {
     let mut failed = io::Error::other("the origin sent no address");
     for (index, address) in addresses.iter().enumerate() {
-        // An address that does not answer leaves time for the others.
+        // Split the remaining time, so that a dead address cannot use it all.
         let others = u32::try_from(addresses.len() - index).unwrap_or(1);
         match TcpStream::connect_timeout(address, deadline.left() / others) {
             Ok(stream) => {

@@ -6,10 +6,10 @@ use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::message::{self, ToOrigin};
 use crate::protocol::wire::{MAGIC, PROTOCOL};
 
-/// The longest hello, in bytes.
+/// The maximum size of a hello message, in bytes.
 const HELLO: usize = 1024;
 
-/// How much an error shows of a message that is not a hello, in characters.
+/// How many characters of an unexpected first message are quoted in the error.
 const SHOWN: usize = 200;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub(crate) struct Hello {
 #[derive(Debug)]
 pub(super) struct Authenticated {
     pub(super) socket: OwnedFd,
-    /// Holds what the peer sent after its hello.
+    /// The receive buffer, which holds any bytes that the peer sent after its hello.
     pub(super) stream: Stream,
     pub(super) hello: Hello,
 }
 
-/// The bytes of one caller so far: they must begin with the magic and a hello.
+/// Collects the bytes that one TCP caller has sent so far. They must begin with the magic bytes and a hello message.
 #[derive(Debug)]
 pub(crate) struct Handshake {
     magic: [u8; MAGIC.len()],
@@ -49,7 +49,7 @@ impl Handshake {
         Self { magic: [0; MAGIC.len()], got: 0, stream: Stream::frames(HELLO) }
     }
 
-    /// Where the next bytes go.
+    /// Returns the buffer into which the next bytes should be read.
     pub(crate) fn spare(&mut self) -> &mut [u8] {
         if self.got < self.magic.len() { &mut self.magic[self.got..] } else { self.stream.spare() }
     }
@@ -59,7 +59,7 @@ impl Handshake {
         if self.got < self.magic.len() { self.got += bytes } else { self.stream.filled(bytes) }
     }
 
-    /// Decides as soon as enough bytes have arrived.
+    /// Checks the bytes received so far, and accepts or refuses the caller as soon as there are enough of them.
     pub(crate) fn check(&mut self, token: &[u8; 32]) -> Progress {
         if self.magic[..self.got] != MAGIC[..self.got] {
             return Progress::Refused;
@@ -78,14 +78,14 @@ impl Handshake {
         self.stream
     }
 
-    /// How much memory it takes up.
+    /// Returns the size of the receive buffer, in bytes.
     #[cfg(any(test, fuzzing))]
     pub(crate) fn room(&self) -> usize {
         self.stream.room()
     }
 }
 
-/// Decodes the hello, the first frame of a peer. The error says what the frame is instead.
+/// Decodes and verifies the hello, the first frame that a peer sends. The error describes what is wrong with the frame.
 pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String> {
     match message::decode::<ToOrigin<'_>>(frame) {
         Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL => Err(format!(
@@ -105,7 +105,7 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
     }
 }
 
-/// Compares in a time that does not depend on where the two differ.
+/// Compares two tokens in constant time.
 fn same(a: &[u8; 32], b: &[u8; 32]) -> bool {
     std::hint::black_box(a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b))) == 0
 }

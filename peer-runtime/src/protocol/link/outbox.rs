@@ -16,11 +16,11 @@ use crate::protocol::wire::dialect::Encode;
 use crate::util::buffers;
 use crate::util::mutex::Mutex;
 
-/// How many frames senders write themselves until something arrives from the peer. The I/O thread writes further
-/// frames, many at once.
+/// How many frames senders may write directly before anything arrives from the peer. Further frames are queued, and the
+/// I/O thread writes them in batches.
 const ALONE: usize = 2;
 
-/// How many written bytes may stay at the start of a short queue.
+/// How many already written bytes may remain at the start of a short queue before they are removed.
 const KEPT: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -28,26 +28,26 @@ pub(crate) struct Outbox {
     state: Mutex<OutboxState>,
     /// Notified when [`Outbox::drive`] has something to do.
     left: Notify,
-    /// Set if the peer speaks another dialect.
+    /// The encoder for outgoing frames. Set only if the peer speaks another dialect.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
 #[derive(Debug, Default)]
 struct OutboxState {
-    /// Bytes that are not written yet. While there are any, only the I/O thread writes.
+    /// The bytes waiting to be written. While the queue is not empty, only the I/O thread writes.
     queue: Vec<u8>,
     /// How many bytes of the queue are written already.
     sent: usize,
     sink: Sink,
-    /// Frames that senders wrote themselves since something last arrived from the peer.
+    /// The number of frames that senders have written directly since data last arrived from the peer.
     unheard: usize,
-    /// Further frames are refused. The connection closes when the queue is empty.
+    /// Whether further frames are refused. If set, the connection closes as soon as the queue is empty.
     finishing: bool,
 }
 
 #[derive(Debug, Default)]
 enum Sink {
-    /// Not connected yet: frames wait.
+    /// The connection is not open yet, so frames are queued.
     #[default]
     Pending,
     Open(Arc<AsyncFd<OwnedFd>>),
@@ -67,12 +67,12 @@ impl Outbox {
         Ok(())
     }
 
-    /// Closes the connection, and drops what was not sent.
+    /// Closes the connection, and discards unsent data.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         if let Sink::Open(sink) = std::mem::replace(&mut state.sink, Sink::Closed) {
-            // Closing this descriptor does not end a socket, which has other descriptors. Fails for a pipe, which has
-            // none.
+            // Shut the socket down, because other descriptors would keep it open after this one is closed. The call
+            // fails for a pipe, which has no other descriptors and needs no shutdown.
             let _ = SockRef::from(sink.get_ref()).shutdown(Shutdown::Both);
         }
         state.queue = Vec::new();
@@ -87,9 +87,9 @@ impl Outbox {
         self.left.notify_one();
     }
 
-    /// Translates all frames from here on.
+    /// Makes `encoder` translate all frames that are sent from now on.
     pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
-        // Called once, before anything is sent.
+        // `set` cannot fail: this method is called once, before anything is sent.
         let _ = self.dialect.set(Box::new(encoder));
     }
 
@@ -149,7 +149,8 @@ impl Outbox {
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;
                 if state.sent > KEPT.max(state.queue.len() / 2) {
-                    // The queue may never be empty. At half of it, moving the rest takes linear time in all.
+                    // Remove the written bytes now, because the queue may never become empty. Waiting until half of it
+                    // is written keeps the total copying linear.
                     let sent = std::mem::take(&mut state.sent);
                     state.queue.drain(..sent);
                 }
@@ -158,7 +159,7 @@ impl Outbox {
                     ready.clear_ready();
                     continue;
                 }
-                // A cast gets no reply that would reset the count, so an empty queue resets it, too.
+                // Reset `unheard` when the queue is empty, because a cast gets no reply that would reset it.
                 state.unheard = 0;
                 state.sent = 0;
                 buffers::clear(&mut state.queue);
@@ -168,8 +169,8 @@ impl Outbox {
     }
 }
 
-/// Writes `bytes`, and returns how many the kernel accepted. Returns all if the reader is gone: the receiving end
-/// reports that.
+/// Writes `bytes`, and returns how many of them the kernel accepted. If the connection is lost, counts all bytes as
+/// written, because the reading side of the connection reports the loss.
 fn write(fd: &OwnedFd, bytes: &[u8]) -> usize {
     let mut written = 0;
     while written < bytes.len() {
@@ -178,7 +179,7 @@ fn write(fd: &OwnedFd, bytes: &[u8]) -> usize {
             Ok(more) => written += more,
             Err(rustix::io::Errno::INTR) => {}
             Err(rustix::io::Errno::AGAIN) => break,
-            // The connection is lost, and these bytes with it.
+            // The connection is lost, so discard these bytes.
             Err(_) => return bytes.len(),
         }
     }

@@ -10,14 +10,14 @@ use super::handshake::{Authenticated, Handshake, Progress};
 use crate::util::io_thread::{self, Pending};
 use crate::util::timeouts::Deadline;
 
-/// From the connection of a TCP caller until it has proved that it is the peer.
+/// How long a TCP caller has, after it connects, to prove that it is the peer.
 const PROOF: Duration = Duration::from_secs(5);
 
-/// The most handshakes at the same time. Further callers wait in the kernel's queue. The peer sends its hello as soon
-/// as it has connected, so only strangers that send nothing hold a place, each for [`PROOF`] at most.
+/// The maximum number of concurrent handshakes. Further callers wait in the kernel's backlog. The peer sends its hello
+/// as soon as it connects, so only silent strangers occupy a slot for long, each for at most [`PROOF`].
 const MOST: usize = 16;
 
-/// The handshakes that are not finished. Dropping it closes their connections.
+/// The set of unfinished handshakes. Dropping the set closes their connections.
 #[derive(Default)]
 pub(super) struct PendingHandshakes(Pending<Option<Authenticated>>);
 
@@ -35,8 +35,8 @@ impl PendingHandshakes {
         Ok(())
     }
 
-    /// Waits until a handshake ends, and returns the peer if it has succeeded. The outer `None` means that there is no
-    /// handshake.
+    /// Waits until a handshake ends. Returns `Some(Some(peer))` if it succeeded, `Some(None)` if it failed, and `None`
+    /// if no handshake is pending.
     pub(super) async fn next(&mut self) -> Option<Option<Authenticated>> {
         io_thread::next(&mut self.0).await
     }
@@ -58,7 +58,8 @@ async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<Authenticate
     }
 }
 
-/// Waits for bytes, and reads what fits. Returns `None` at the end of the connection and after an error.
+/// Waits for data, and reads as much as fits in `buffer`. Returns `None` at the end of the connection or after an
+/// error.
 async fn read(socket: &TcpStream, buffer: &mut [u8]) -> Option<usize> {
     loop {
         socket.readable().await.ok()?;

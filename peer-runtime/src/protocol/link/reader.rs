@@ -26,16 +26,16 @@ impl Reader {
         Ok(Self { fd: os::watch(fd, Interest::READABLE)? })
     }
 
-    /// Waits for bytes, and reads what fits. Returns 0 at the end.
+    /// Waits for data, and reads as much as fits in `buffer`. Returns 0 at end of file.
     pub(crate) async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let mut ready = self.fd.readable().await?;
             match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
                 Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(Ok(bytes)) => {
-                    // A read that does not fill the buffer has emptied the descriptor. The next read waits for an
-                    // event, which comes after the events of other descriptors. So the output of a function is read
-                    // before its reply.
+                    // A short read has drained the descriptor, so clear its readiness. The next read then waits for a
+                    // new event, which is queued after the events of other descriptors. This way, a function's console
+                    // output is read before its reply.
                     if (1..buffer.len()).contains(&bytes) {
                         ready.clear_ready();
                     }

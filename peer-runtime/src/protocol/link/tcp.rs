@@ -18,10 +18,10 @@ use crate::os;
 use crate::protocol::wire::frame::Stream;
 use crate::util::timeouts::{ACCEPT_AGAIN, Deadline};
 
-/// From the first TCP connection that could not be accepted until the origin gives up on the peer.
+/// How long `accept` may keep failing for a waiting caller before the origin gives up on the peer.
 const ACCEPT: Duration = Duration::from_secs(2);
 
-/// The length of the kernel's queue of callers. A caller that finds it full tries again only after a second.
+/// The listen backlog. It is large because a caller that finds the backlog full retries only after a second.
 const QUEUE: i32 = 4096;
 
 /// A TCP port on which the origin waits for one peer.
@@ -43,7 +43,8 @@ pub(crate) struct Caller {
 }
 
 impl Listener {
-    /// Listens on the port of `connection`; `None` if it is not TCP. Call it on the I/O thread.
+    /// Listens on the port that `connection` specifies. Returns `None` if `connection` is not TCP. Must be called on
+    /// the I/O thread.
     pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
         let address = match connection {
             Connection::Tcp(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
@@ -66,7 +67,7 @@ impl Listener {
     pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Caller, AcceptError> {
         let mut pending = PendingHandshakes::default();
         let mut pause = None;
-        // Set while callers wait but cannot be accepted: when to give up.
+        // The deadline for giving up. It is set while callers are waiting but `accept` keeps failing.
         let mut failing: Option<Deadline> = None;
         loop {
             let next = async {
@@ -83,7 +84,8 @@ impl Listener {
                 arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
                     Ok(()) => (failing, pause) = (None, None),
                     Err(error) => {
-                        // Most likely this process has too few descriptors. The pause gives it time to close some.
+                        // This process is most likely out of file descriptors. Pause, so that it has time to close
+                        // some.
                         pause = Some(ACCEPT_AGAIN);
                         // Without a free descriptor, `accept` fails even if no caller waits.
                         failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
@@ -96,13 +98,13 @@ impl Listener {
         }
     }
 
-    /// Waits for the first connection from the process `pid` or one below it, and returns both of its ends. Others are
-    /// refused.
+    /// Waits for the first connection from the process `pid` or one of its descendants, and returns the read and write
+    /// halves. Connections from other processes are refused.
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
         loop {
             let socket = self.arrival().await?;
             if os::is_connected_to(&socket, pid)? {
-                // Otherwise, a second reply waits 40 ms for the acknowledgement of the first one.
+                // Disable Nagle's algorithm, or a second reply would wait 40 ms for the acknowledgement of the first.
                 SockRef::from(&socket).set_tcp_nodelay(true)?;
                 let write = socket.try_clone()?;
                 return Ok((Reader::new(socket)?, write));
@@ -123,13 +125,13 @@ impl Listener {
 
     fn has_caller(&self) -> bool {
         let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
-        // An error counts as a caller.
+        // If `poll` fails, assume that a caller is waiting.
         !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
     }
 }
 
-/// The addresses at which a peer reaches a listener on `ip`. If it listens on all addresses, the peer may run elsewhere:
-/// then loopback comes last, since it is another machine's there.
+/// Returns the addresses at which a peer can reach a listener on `ip`. For a wildcard `ip`, the loopback addresses come
+/// last, because the peer may run on another machine.
 fn reachable(ip: IpAddr) -> Vec<IpAddr> {
     if !ip.is_unspecified() {
         return vec![ip];
@@ -142,13 +144,14 @@ fn reachable(ip: IpAddr) -> Vec<IpAddr> {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // Closing is not enough: a process between fork and exec has a copy, and would keep the port open.
+        // Shut the socket down instead of only closing it: a child process between fork and exec holds a copy that
+        // would keep the port open.
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Both);
     }
 }
 
-/// The error if the origin cannot accept the peer. It keeps the connection open: otherwise the peer would seem to have
-/// ended.
+/// The error when the origin cannot accept the peer's connection. The error keeps the connection open, because
+/// otherwise the peer would appear to have exited.
 #[derive(Debug)]
 pub(crate) struct AcceptError {
     pub(crate) error: io::Error,

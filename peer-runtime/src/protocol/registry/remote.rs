@@ -12,7 +12,8 @@ use crate::diag::location::Location;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
 
-/// Begins the text of [`Refusal::Returned`]. The `Debug` text of a [`Failure`] follows. Released nodes send this form.
+/// The prefix of the text of [`Refusal::Returned`], followed by the `Debug` output of a [`Failure`]. Already released
+/// nodes send this form.
 const RETURNED: &str = "it returned an error: ";
 
 /// A function that can be called with the arguments `A`. `M` distinguishes sync and async functions, and the kinds of
@@ -45,7 +46,7 @@ pub trait RemoteFn<A, M> {
     type Output: DeserializeOwned + 'static;
     #[doc(hidden)]
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String>;
-    /// Converts an encoded result to an encoding that has the names of its variants.
+    /// Re-encodes a postcard result as MessagePack, which includes the names of enum variants.
     #[doc(hidden)]
     fn to_message_pack(_result: &[u8]) -> Option<Vec<u8>> {
         None
@@ -80,30 +81,31 @@ where
     }
 }
 
-/// A tuple of arguments, as equal builds send it.
+/// A tuple of arguments, in the postcard encoding that is used between identical builds.
 pub trait Arguments: Sized {
-    /// Appends them to `out`.
+    /// Appends the encoded arguments to `out`.
     fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
-    /// Decodes them from the start of `bytes`, and leaves the rest.
+    /// Decodes the arguments from the start of `bytes`, and advances `bytes` past them.
     fn read(bytes: &mut &[u8]) -> Result<Self, String>;
 }
 
 /// A function that takes the arguments `A`.
 pub trait ReadArguments<A> {
-    /// What the function returns: for an async one, its future.
+    /// The return type of the function. For an async function, this is its future.
     type Output;
-    /// Calls it.
+    /// Calls the function with `arguments`.
     fn run(self, arguments: A) -> Self::Output;
 }
 
-/// Marks functions that return their result.
+/// Marks synchronous functions, which return their result directly.
 #[derive(Debug)]
 pub struct Sync;
-/// Marks functions that return a future of it.
+/// Marks async functions, which return a future.
 #[derive(Debug)]
 pub struct Async;
 
-/// A type that a remote function may return. `M` distinguishes how the result arrives.
+/// A type that a remote function may return. The marker `M` selects whether the caller receives the whole value, or
+/// only the `T` of a `peer::Result<T>`.
 #[diagnostic::on_unimplemented(
     message = "a call cannot send `{Self}` to another process",
     label = "this type cannot be sent",
@@ -117,7 +119,7 @@ pub trait RemoteResult<M> {
     fn sent(self) -> Result<Self::Output, Failure>;
 }
 
-/// Marks results that arrive unchanged.
+/// Marks results that the caller receives unchanged.
 #[derive(Debug)]
 pub struct Whole;
 
@@ -183,7 +185,8 @@ pub struct EncodedCall<'a> {
     pub(crate) out: Vec<u8>,
 }
 
-/// The request's `out` with the encoded result, or the reason why there is none.
+/// On success, the request's `out` buffer with the encoded result appended. On failure, the reason why the call has no
+/// result.
 pub(crate) type CallResult = Result<Vec<u8>, (Refusal, String)>;
 pub(crate) type AsyncCallResult = Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
 

@@ -1,4 +1,5 @@
-//! The translation of another wire format, where bytes enter and leave this process. Erlang's is the only one.
+//! Translates a foreign wire format (a dialect) at the point where bytes enter and leave this process. The only dialect
+//! is Erlang's.
 
 use std::fmt::Debug;
 
@@ -12,7 +13,7 @@ pub(crate) trait Decode: Debug + Send + Sync {
     /// Whether the decoder holds no part of an item.
     fn is_empty(&self) -> bool;
 
-    /// Takes the next item from `bytes`. Returns how many bytes it has used.
+    /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it is complete.
     fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong>;
 }
 
@@ -21,6 +22,6 @@ pub(crate) trait Encode: Debug + Send + Sync {
     /// Translates whole frames.
     fn encode(&self, frames: &[u8]) -> Vec<u8>;
 
-    /// Whether the other end is a socket that is not read while a write to it blocks.
+    /// Whether the other end stops reading the socket while its own write blocks.
     fn is_half_duplex(&self) -> bool;
 }

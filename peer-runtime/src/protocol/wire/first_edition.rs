@@ -1,7 +1,8 @@
-//! Protocol 1 as servers that were built with release 3ac98b1 speak it.
+//! The variant of protocol 1 that servers built with release 3ac98b1 speak.
 //!
-//! Their boot specification lacks a field, their panics carry the backtrace, and they know no message after
-//! `ToPeer::Barrier`. The origin speaks first, so it has to recognise them by their executable.
+//! These servers expect a boot specification with one field fewer, include the backtrace in their panic messages, and
+//! know no message after `ToPeer::Barrier`. The origin sends the first message, so it has to recognise such a server by
+//! its executable.
 
 use std::path::Path;
 
@@ -10,16 +11,16 @@ use crate::api::options::Exec;
 use crate::diag::panic::RemotePanic;
 use crate::os::elf::Elf;
 
-/// The link-time tables of that release. Later ones lack the first.
+/// The link-time tables that identify an executable of release 3ac98b1. Later releases lack `linkme_SUITES`.
 const TABLES: [&str; 2] = ["linkme_SUITES", "linkme_HOOKS"];
-/// The table of every executable that contains this crate.
+/// The link-time table that is present in every executable that contains this crate.
 const FUNCTIONS: &str = "linkme_REMOTE_FUNCTIONS";
 
 /// The numbers of the variants `ToPeer::Boot` and `ToOrigin::Panic`.
 const BOOT: u8 = 0;
 const PANIC: u8 = 3;
 
-/// Whether such a server is the program, or is named behind a prefix.
+/// Whether `exec` runs a server of release 3ac98b1, either as its program or as an argument of a wrapper command.
 pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     let words = std::iter::once(&*exec.program).chain(exec.args.iter().map(Path::new));
     let server = words.filter_map(Elf::open).find(|elf| elf.has(FUNCTIONS));
@@ -32,7 +33,7 @@ pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
     message::small(&(BOOT, identity, rest))
 }
 
-/// The number of the call and its panic, if the frame reports one.
+/// Decodes a panic frame into the call's sequence number and the panic. Returns `None` for any other frame.
 pub(crate) fn panic(frame: &[u8]) -> Option<(u64, RemotePanic)> {
     let ((seq, message, location, backtrace), _) = message::decode(frame.strip_prefix(&[PANIC])?).ok()?;
     Some((seq, RemotePanic::with_backtrace(message, location, backtrace)))

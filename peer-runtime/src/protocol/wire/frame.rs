@@ -5,12 +5,12 @@ use super::dialect::Decode;
 pub(crate) use super::item::{Item, TooLong};
 use crate::util::buffers;
 
-/// The size of the length before each frame, in bytes.
+/// The size of a frame's length prefix, in bytes.
 const PREFIX: usize = 4;
-/// The size of a buffer at first, and again after a large frame.
+/// The initial size of a receive buffer. The buffer shrinks back to this size after a large frame.
 pub(crate) const ROOM: usize = 16 << 10;
 
-/// The receiving end: bytes in, frames out.
+/// A receive buffer that splits incoming bytes into frames and console text.
 #[derive(Debug)]
 pub(crate) struct Stream {
     buffer: Vec<u8>,
@@ -18,13 +18,13 @@ pub(crate) struct Stream {
     end: usize,
     carries: Carries,
     limit: usize,
-    /// Set if the other end speaks another dialect.
+    /// The decoder for incoming bytes. Set only if the other end speaks another dialect.
     dialect: Option<Box<dyn Decode>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Carries {
-    /// Console text as far as [`MAGIC`], then frames.
+    /// Console text up to [`MAGIC`], and frames after it.
     TextThenFrames,
     Frames,
     /// Console text to the end, even if it contains [`MAGIC`].
@@ -79,7 +79,8 @@ impl Stream {
         &mut self.buffer[self.end..]
     }
 
-    /// The next size of a full buffer: what the frame needs, but at most 8 times what has arrived.
+    /// Returns the size to which a full buffer grows: the size that the current frame needs, but at most 8 times the
+    /// bytes received so far.
     fn larger(&self) -> usize {
         let has = self.buffer.len();
         let promised = match self.buffer[self.start..self.end].first_chunk::<PREFIX>() {
@@ -147,7 +148,8 @@ impl Stream {
         Ok((rest.len() >= length).then_some((start, start + length)))
     }
 
-    /// Takes the text up to the magic, and the magic.
+    /// Consumes the text up to the magic bytes, and the magic bytes if they are present. Returns the range of the text
+    /// in the buffer.
     fn text_range(&mut self) -> Option<(usize, usize)> {
         let bytes = &self.buffer[self.start..self.end];
         let from = self.start;
@@ -162,7 +164,7 @@ impl Stream {
                 at
             }
             None => {
-                // The magic may begin in the last bytes.
+                // Hold back trailing bytes that could be the start of the magic bytes.
                 let longest = (MAGIC.len() - 1).min(bytes.len());
                 let entries = (1..=longest).rev().find(|&n| bytes.ends_with(&MAGIC[..n])).unwrap_or(0);
                 self.start = self.end - entries;
@@ -177,7 +179,7 @@ impl Stream {
         self.buffer.len()
     }
 
-    /// The text that is left at the end of the stream, without an incomplete frame.
+    /// Returns the console text that remains at the end of the stream. An incomplete frame is discarded.
     pub(crate) fn rest(&mut self) -> &[u8] {
         let start = std::mem::replace(&mut self.start, self.end);
         if self.carries == Carries::Frames { &[] } else { &self.buffer[start..self.end] }
@@ -189,14 +191,14 @@ fn room(limit: usize) -> usize {
     limit.saturating_add(PREFIX).min(ROOM)
 }
 
-/// Splits the first frame from others that follow it.
+/// Splits `frames` into the content of the first frame and the remaining bytes.
 pub(crate) fn split(frames: &[u8]) -> Option<(&[u8], &[u8])> {
     let (prefix, rest) = frames.split_first_chunk::<PREFIX>()?;
     rest.split_at_checked(u32::from_be_bytes(*prefix) as usize)
 }
 
-/// Appends a frame whose content `write` appends. If the frame is longer than `limit`, the error is its length, and
-/// `out` is unchanged.
+/// Appends a frame to `out`, calling `write` to append its content. If the frame is longer than `limit`, returns its
+/// length as the error and leaves `out` unchanged.
 pub(crate) fn append(out: &mut Vec<u8>, limit: usize, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), usize> {
     let start = out.len();
     begin(out);
@@ -213,7 +215,7 @@ pub(crate) fn begin(out: &mut Vec<u8>) {
     out.extend_from_slice(&[0; PREFIX]);
 }
 
-/// Writes the length of `frame` at its beginning. If the frame is longer than `limit`, the error is its length.
+/// Fills in the length prefix of `frame`. If the frame is longer than `limit`, returns its length as the error.
 pub(crate) fn finish(frame: &mut [u8], limit: usize) -> Result<(), usize> {
     let length = frame.len() - PREFIX;
     match u32::try_from(length) {

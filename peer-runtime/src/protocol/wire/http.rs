@@ -6,13 +6,13 @@ use httparse::{EMPTY_HEADER, Response};
 
 use crate::util::truncate;
 
-/// The most bytes until the end of the status line, including interim responses.
+/// The maximum number of bytes up to the end of the final status line, including interim responses.
 pub(crate) const LIMIT: usize = 64 << 10;
 
-/// The most headers of an interim response.
+/// The maximum number of headers in an interim response.
 const HEADERS: usize = 100;
 
-/// How many bytes of the server's text an error repeats.
+/// How many bytes of the server's response are quoted in an error.
 const QUOTED: usize = 80;
 
 const SWITCHING_PROTOCOLS: u16 = 101;
@@ -36,14 +36,17 @@ pub(crate) fn status(received: &[u8]) -> Result<Option<Status>, String> {
         let mut headers = [EMPTY_HEADER; HEADERS];
         let mut response = Response::new(&mut headers);
         let parsed = response.parse(rest);
-        // The reason is known when the status line is complete. The headers after a final status do not matter.
+        // The reason phrase is available as soon as the status line is complete. The headers after a final status are
+        // not needed.
         match (response.code.zip(response.reason), parsed) {
             (Some((code, reason)), _) if code >= 200 || code == SWITCHING_PROTOCOLS => {
                 return Ok(Some(Status { code, reason: truncate::start(reason, QUOTED).to_owned() }));
             }
             (_, Ok(httparse::Status::Complete(length))) => rest = &rest[length..],
             (_, Ok(httparse::Status::Partial)) if received.len() < LIMIT => return Ok(None),
-            (_, Ok(httparse::Status::Partial)) => return Err(format!("the first {LIMIT} bytes have no status")),
+            (_, Ok(httparse::Status::Partial)) => {
+                return Err(format!("the first {LIMIT} bytes of the response contain no status"));
+            }
             (_, Err(_)) => {
                 let start = rest[..rest.len().min(QUOTED)].escape_ascii();
                 return Err(format!("the response is not HTTP/1: \"{start}\""));

@@ -1,12 +1,12 @@
-//! What a stream of frames consists of.
+//! The items of a stream: frames and console text.
 
-/// The error of a stream that does not consist of frames.
+/// The error for a length prefix that exceeds the frame limit, as happens when the stream does not consist of frames.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a frame of {length} bytes exceeds the limit of {limit}; it starts with {start:?}")]
 pub(crate) struct TooLong {
     pub(crate) length: usize,
     pub(crate) limit: usize,
-    /// The first bytes as text, to recognise a program's output in place of a frame.
+    /// The first bytes as text, which helps to recognise program output that arrived instead of a frame.
     pub(crate) start: String,
 }
 

@@ -1,4 +1,5 @@
-//! The messages between an origin and its keeper: frames over a socket that carries descriptors, too.
+//! The messages between an origin and its keeper. They are sent as frames over a socket that also passes file
+//! descriptors.
 
 use std::ffi::CString;
 
@@ -10,56 +11,61 @@ use crate::os::process_tag::ProcessTag;
 pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
 pub(crate) use crate::os::{Exit, Step};
 
-/// The frame limit: more than the arguments and the environment that the kernel takes for one process.
+/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
 pub(crate) const LIMIT: usize = 64 << 20;
-/// Descriptors that come with every [`ToKeeper::Spawn`]: its directory, and its three standard ones.
+/// The number of file descriptors sent with every [`ToKeeper::Spawn`]: the working directory, and standard input,
+/// output and error.
 pub(crate) const DESCRIPTORS: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ToKeeper {
-    /// The first message: the pid of the origin, and that of the test runner that the origin must not outlive.
+    /// The first message. It carries the pid of the origin, and the pid of the test runner that the origin must not
+    /// outlive.
     Keep {
         origin: u32,
         runner: Option<u32>,
     },
-    /// Answered with `Spawned`, and after a success with `Exited` and `Gone`.
+    /// Spawns a process. The keeper answers with `Spawned` and, if the spawn succeeded, later sends `Exited` and
+    /// `Gone`.
     Spawn(Spawn),
     Process {
         tag: ProcessTag,
         request: ProcessRequest,
     },
-    /// The origin received an interrupt and ends in order. The same interrupt may have ended the runner above it.
+    /// The origin has received an interrupt and is shutting down cleanly. The same interrupt may have killed the test
+    /// runner above it.
     Interrupted,
 }
 
 /// A request about a process that was spawned.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ProcessRequest {
-    /// SIGKILL for the process and its group. The keeper ends its descendants once it has ended.
+    /// Sends SIGKILL to the process and its process group. After the process has exited, the keeper kills its
+    /// descendants.
     Kill,
-    /// A signal for one process: the spawned one, or `pid` below it.
+    /// Sends a signal to one process: the spawned process itself, or its descendant `pid`.
     Signal { pid: u32, signal: Signal },
     /// Stops the process and all its descendants; answered with `Paused`.
     Pause { turn: u32 },
-    /// Continues what was paused; answered with `Paused`.
+    /// Resumes the processes that `Pause` stopped. Answered with `Paused`.
     Resume { turn: u32 },
-    /// Continues a process that is held since its spawn.
+    /// Resumes a process that the keeper has kept stopped since it was spawned.
     Release,
-    /// Only for a relay, which answers with `Examined`.
+    /// Checks the process for signs of a crash. Sent only to a relay, which answers with `Examined`.
     Examine(Look),
 }
 
-/// How much a look for a crash may disturb a process.
+/// How much a check for a crash may disturb the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Look {
     /// Stops only a thread that shows a sign of a crash.
     Gentle,
-    /// Also stops the running threads of an untraced process for a moment. That can interrupt a system call, so it is for
-    /// a process that is about to be ended or paused.
+    /// Also briefly stops the running threads of an untraced process. This can interrupt a system call, so use it only
+    /// on a process that is about to be terminated or paused.
     Thorough,
 }
 
-/// Whether a process that has no exit status yet is ending.
+/// Whether a process that has no exit status yet is healthy, crashing or exiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
     Healthy,
@@ -67,29 +73,32 @@ pub(crate) enum Condition {
     Suspect,
     /// A thread runs the handler of this crash signal.
     InCrashHandler(i32),
-    /// Nothing can keep it from ending.
+    /// The process is certain to exit.
     Ending,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Spawn {
     pub(crate) tag: ProcessTag,
-    /// The socket that holds the name of a peer, until the peer and all its descendants are gone.
+    /// The socket that reserves the peer's name until the peer and all its descendants have exited.
     pub(crate) name: Option<Vec<u8>>,
     pub(crate) program: Vec<u8>,
     /// All arguments, including argument 0.
     pub(crate) args: Vec<CString>,
-    /// Each `NAME=value`. Serde copies a `CString` at once, and would visit each byte of a `Vec<u8>`.
+    /// The environment, as `NAME=value` entries. They are `CString`s because serde copies those in one step, but
+    /// handles a `Vec<u8>` byte by byte.
     pub(crate) env: Vec<CString>,
     /// The umask of the origin, if it is known.
     pub(crate) umask: Option<u32>,
     /// The user chose the directory, so it is an error if the process cannot enter it.
     pub(crate) directory_matters: bool,
-    /// On SIGTERM, the process removes what it has created elsewhere. The keeper lets it finish before it ends.
+    /// Whether this is a guard process, which removes external resources that it has created when it receives SIGTERM.
+    /// The keeper lets a guard finish before the keeper exits.
     pub(crate) is_guard: bool,
-    /// The keeper stops the process at once. The origin begins to trace it, and then continues it.
+    /// Whether the keeper stops the process right after the spawn, so that the origin can start tracing it before
+    /// resuming it.
     pub(crate) is_held: bool,
-    /// The paths of the namespaces that it joins.
+    /// The paths of the namespaces that the process joins.
     pub(crate) namespaces: Vec<String>,
     pub(crate) intercept: Option<Intercept>,
 }
@@ -105,7 +114,7 @@ pub(crate) enum FromKeeper {
         tag: ProcessTag,
         event: ProcessEvent,
     },
-    /// The keeper cannot start, or cannot continue. Its last message.
+    /// The keeper cannot start or cannot continue. This is its last message.
     Unable {
         why: String,
     },
@@ -114,13 +123,13 @@ pub(crate) enum FromKeeper {
 /// An event of a process that was spawned.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ProcessEvent {
-    /// The process itself has ended.
+    /// The process itself has exited. Its descendants may still be running.
     Exited(Exit),
-    /// All its descendants have ended, too. The last event.
+    /// The process and all its descendants have exited. This is the last event for the process.
     Gone { leaked: Vec<LeakedProcess> },
     /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped or continued.
     Paused { turn: u32, errno: Option<i32> },
-    /// Its keeper has failed with this error, and kills it. Takes the place of `Exited`.
+    /// The keeper of the process has failed with this error, and kills the process. Sent instead of `Exited`.
     KeeperFailed(String),
     /// The answer to `Examine`.
     Examined { condition: Condition, tracing_remark: Option<String> },

@@ -19,7 +19,7 @@ use crate::util::buffers;
 pub(crate) struct BootSpec {
     pub(crate) protocol: u32,
     pub(crate) name: String,
-    /// The host part of its name, if the origin sets it.
+    /// The host part of the peer's name, if the origin sets it.
     pub(crate) host: Option<String>,
     pub(crate) longnames: bool,
     pub(crate) origin: String,
@@ -28,18 +28,19 @@ pub(crate) struct BootSpec {
     pub(crate) connect: Connect,
     pub(crate) build: u128,
     pub(crate) frame_limit: u32,
-    /// The process whose terminal the node keeps; `None` if the origin relays the console.
+    /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays the console.
     pub(crate) terminal: Option<u32>,
     pub(crate) input: bool,
-    /// Whether the origin looks at the node when it crashes.
+    /// Whether the node notifies the origin of a crash, so that the origin can inspect the node before it exits.
     pub(crate) is_watched: bool,
     /// Whether the console shows the steps of the boot.
     pub(crate) debug: bool,
-    /// The path of its directory, in that of its scope. The node makes the directory when it needs it.
+    /// The path of the node's directory, inside the directory of its scope. The node creates the directory when it
+    /// first needs it.
     pub(crate) directory: Option<OsString>,
 }
 
-// Leaves the token and the cookie out, so that no log contains them.
+// Omits the token and the cookie, so that they never appear in a log.
 impl fmt::Debug for BootSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BootSpec").field("name", &self.name).finish_non_exhaustive()
@@ -49,20 +50,21 @@ impl fmt::Debug for BootSpec {
 /// How the node reaches its origin.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub(crate) enum Connect {
-    /// By standard input and output.
+    /// Over standard input and output.
     StandardIo,
-    /// By TCP, at the first address that answers. `heartbeat` is set if the connection can be half-open.
+    /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become half-open.
     Tcp { addresses: Vec<SocketAddr>, heartbeat: bool },
-    /// By distribution, to the process with this encoded pid.
+    /// Over Erlang distribution, to the process whose encoded pid is `origin`.
     Distribution { origin: Vec<u8>, cookie: String, epmd_port: u16 },
 }
 
 /// The function that a call or a cast names.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub(crate) enum Function<'a> {
-    /// By the name of its type, between equal builds; the payload is postcard.
+    /// Identifies the function by its type name. Used between identical builds, with a postcard payload.
     Typed(&'a str),
-    /// By module and name; the payload is MessagePack. The signature is the caller's view.
+    /// Identifies the function by module and name, with a MessagePack payload. `signature` is the signature that the
+    /// caller expects.
     Named { module: &'a str, name: &'a str, signature: &'a str },
 }
 
@@ -88,7 +90,7 @@ impl fmt::Display for Function<'_> {
 pub(crate) enum ToPeer<'a> {
     /// The first message.
     Boot(BootSpec),
-    /// The payload is the tuple of arguments.
+    /// Calls a function. The payload is the tuple of arguments.
     Call {
         seq: u64,
         #[serde(borrow)]
@@ -99,31 +101,33 @@ pub(crate) enum ToPeer<'a> {
         #[serde(borrow)]
         function: Function<'a>,
     },
-    /// The payload is the message.
+    /// Delivers a message to a mailbox. The payload is the encoded message.
     Message { to: Target, type_name: &'a str, encoding: Encoding },
-    /// End at once.
+    /// Tells the node to exit immediately.
     Halt,
-    /// Run the stop hooks, then end.
+    /// Tells the node to run its stop hooks and then exit.
     Shutdown,
-    /// The payload goes to standard input.
+    /// Carries data for the node's standard input in its payload.
     Input,
-    /// Closes standard input, so that a reader finds the end of the file.
+    /// Closes the node's standard input, so that reads from it return end of file.
     EndOfInput,
     /// Answered with `Pong`.
     Ping,
-    /// The verdict on the node's arrival with this number.
+    /// The answer to the node's `Arrive` message with the same `id`: the verdict of the barrier.
     Barrier { id: u64, verdict: Verdict },
-    /// Asks for the backtrace of the panic with this number; the payload of the reply is its text.
+    /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the backtrace as text.
     Backtrace { seq: u64, panic: u64 },
-    /// Asks where async functions wait; the payload of the reply has the name and the place of each.
+    /// Asks where async functions are waiting. The reply's payload holds the name and source location of each function.
     Places { seq: u64 },
-    /// Asks whether the program has caught the last panic from this place; if so, the reply has a payload.
+    /// Asks whether the program caught the last panic at this source location. The reply has a non-empty payload if it
+    /// did.
     IsCaught { seq: u64, location: &'a str },
-    /// The origin has copied the stack of the thread that crashes, so the node may end.
+    /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the node may exit.
     Seen,
-    /// Asks for the stacks of all threads, which the payload of the reply has.
+    /// Asks for the stacks of all threads. The reply's payload holds the stacks.
     Stacks { seq: u64 },
-    /// The answer to an I/O request of a node of Erlang: two terms that identify the request, and the reply.
+    /// The answer to an I/O request from an Erlang node. The payload is two terms that identify the request, followed
+    /// by the reply.
     IoReply,
 }
 
@@ -143,33 +147,34 @@ pub enum Refusal {
 pub(crate) enum ToOrigin<'a> {
     /// The first message; the token proves that this is the peer.
     Hello { protocol: u32, token: [u8; 32], build: u128, os_pid: u32, host: &'a str, home: u128 },
-    /// The node is started; its full name.
+    /// The node has started. `node` is its full name.
     Started { node: &'a str },
-    /// The payload is the result, encoded as the arguments were.
+    /// The reply to a call. The payload is the result, in the same encoding as the arguments.
     Reply { seq: u64 },
     /// The function panicked. The backtrace stays in the node until the origin asks for it.
     Panic { seq: u64, panic: RemotePanic },
-    /// The function was not run, or there is no result that can be sent.
+    /// The function was not run, or it produced no result that can be sent.
     Refused { seq: u64, refusal: Refusal, text: &'a str },
-    /// The payload is the message.
+    /// Delivers a message to a mailbox. The payload is the encoded message.
     Message { to: Target, type_name: &'a str, encoding: Encoding },
     /// A line for the console that belongs to no call.
     Note { text: &'a str },
     /// The answer to `Ping`.
     Pong,
-    /// The node ends in order. Its last message.
+    /// The node is shutting down cleanly. This is its last message.
     Bye,
     /// A thread of the node arrives at a barrier. The node chooses the number `id`.
     Arrive { id: u64, name: &'a str, members: Members, timeout: Duration },
-    /// Withdraws the arrival with this number.
+    /// Withdraws the barrier arrival with this `id`.
     Withdraw { id: u64 },
-    /// A function of Erlang raised an exception; the payload is its reason and its stack.
+    /// An Erlang function raised an exception. The payload is the reason and the stack trace.
     Raised { seq: u64, class: &'a str },
-    /// An I/O request of a node of Erlang: two terms that identify it, and the request.
+    /// An I/O request from an Erlang node. The payload is two terms that identify the request, followed by the request
+    /// itself.
     IoRequest,
 }
 
-/// Bytes that are not a message.
+/// The error for a frame that does not contain a valid message.
 #[derive(Debug, thiserror::Error)]
 #[error("an invalid message of {length} bytes ({problem})")]
 pub(crate) struct NoMessage {
@@ -177,13 +182,13 @@ pub(crate) struct NoMessage {
     problem: postcard::Error,
 }
 
-/// The message in a frame, and its payload.
+/// Decodes the content of a frame into its message and its payload.
 pub(crate) fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), NoMessage> {
     postcard::take_from_bytes(bytes).map_err(|problem| NoMessage { length: bytes.len(), problem })
 }
 
-/// Appends the frame of `message` with `payload` to `out`. If the frame is longer than `limit`, the error is its
-/// length.
+/// Appends a frame with `message` and `payload` to `out`. If the frame is longer than `limit`, returns its length as
+/// the error.
 pub(crate) fn append<M: Serialize>(out: &mut Vec<u8>, limit: usize, message: &M, payload: &[u8]) -> Result<(), usize> {
     frame::append(out, limit, |out| {
         header(message, out);
@@ -197,7 +202,7 @@ pub(crate) fn header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
     codec::to_postcard(message, out).unwrap_or_else(|error| unreachable!("a header: {error}"));
 }
 
-/// The frame of a message that has no payload and is shorter than any limit.
+/// Encodes a message without a payload as a frame. The message must be smaller than any frame limit.
 pub(crate) fn small<M: Serialize>(message: &M) -> Vec<u8> {
     let mut out = Vec::new();
     match append(&mut out, u32::MAX as usize, message, &[]) {

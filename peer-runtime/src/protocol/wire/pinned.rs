@@ -1,4 +1,5 @@
-//! The bytes of protocol 1. Users start servers of older tags, so none of them may change.
+//! Tests that pin the exact bytes of protocol 1. These bytes must not change, because users start servers that were
+//! built from older releases.
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The messages between an origin and its relay on another host. One stream carries all processes there: requests,
-//! events, and the bytes of their pipes.
+//! The messages between an origin and its relay on another host. A single stream carries the requests, events and pipe
+//! data of all processes on that host.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -12,32 +12,34 @@ use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.
 pub(crate) const RELAY: &str = "--peer-relay=1";
-/// The argument of the first process of a container. It adds its libraries to the library path, and becomes the relay.
+/// The argument for the first process of a container. That process adds its libraries to the library path, and then
+/// becomes the relay.
 pub(crate) const PORTABLE_RELAY: &str = "--peer-relay=portable";
-/// A file system in each container, for the case that the relay cannot write or execute files in `/tmp`.
+/// The path of a spare file system in each container. The relay uses it if it cannot write or execute files in `/tmp`.
 pub(crate) const SPARE_DIRECTORY: &str = "/peer-tmp";
-/// The argument that makes a process exit with 0. That proves that the host can load the executable.
+/// The argument that makes a process exit with status 0, which proves that the host can load the executable.
 pub(crate) const PROBE: &str = "--peer-relay=probe";
-/// The frame limit: more than the arguments and the environment that the kernel takes for one process.
+/// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
 pub(crate) const LIMIT: usize = 64 << 20;
-/// The most bytes of a pipe in one message.
+/// The maximum number of bytes of pipe data in one message.
 pub(crate) const CHUNK: usize = 32 << 10;
-/// The most bytes of a pipe that are on their way. So a console without a reader does not block other pipes.
+/// The flow-control window: the maximum number of unacknowledged bytes per pipe. It keeps an unread console from
+/// blocking the other pipes.
 pub(crate) const WINDOW: usize = 1 << 20;
 
-/// What both sides send. `M` are the messages of one side.
+/// A message in either direction. `M` is the type of the sending side's control messages.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Relayed<M> {
-    /// The payload is from this pipe. Without a payload, the pipe has ended.
+    /// The payload is data for this pipe. An empty payload means end of file.
     Data(PipeId),
-    /// The pipe has taken this many bytes.
+    /// Acknowledges that the receiver has consumed this many bytes of the pipe's data.
     Taken(PipeId, u32),
-    /// Proves that this side still lives.
+    /// A heartbeat, which shows that the sender is still alive.
     Alive,
     Control(M),
 }
 
-/// A pipe of the process with this number.
+/// Identifies one pipe of a relayed process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct PipeId {
     pub(crate) process: u64,
@@ -54,19 +56,20 @@ pub(crate) enum Pipe {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ToRelay {
-    /// The first message: the directory of the origin. Processes run there if the host has it, too.
+    /// The first message. It carries the origin's working directory, in which processes run if it also exists on the
+    /// host.
     Enter(OsString),
-    /// A test has ended: its directory there is removed, or stays for ever.
+    /// A test has ended. The relay removes the test's directory on the host, or keeps it permanently if `keeps` is set.
     Clear {
         directory: OsString,
         keeps: bool,
     },
-    /// A file, which overwrites none. Its content is the input of the process `number`, which does not exist. Answered
-    /// with `Written`.
+    /// Creates a file on the host, without overwriting an existing file. The content arrives on the input pipe of the
+    /// pseudo-process `number`. Answered with `Written`.
     File {
         number: u64,
         path: OsString,
-        /// Its permissions; `None` if it is only compared with the file that is there.
+        /// The permissions of the new file, or `None` to only compare the content with the existing file.
         mode: Option<u32>,
     },
     /// Asks for the files in the directory of a node. Answered with `Fetched`.
@@ -74,9 +77,9 @@ pub(crate) enum ToRelay {
         number: u64,
         directory: OsString,
     },
-    /// The last message: the connection does not end by accident.
+    /// The last message. It tells the relay that the connection is being closed on purpose.
     End,
-    /// Answered with `Spawned`. The origin chooses the number `process`.
+    /// Spawns a process, which the origin identifies by the number `process`. Answered with `Spawned`.
     Spawn {
         process: u64,
         spawn: FarSpawn,
@@ -90,18 +93,18 @@ pub(crate) enum ToRelay {
 /// A process to spawn on the host of the relay.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FarSpawn {
-    /// The name of a peer, which the host's keeper holds.
+    /// The name of the peer, which the keeper on the host reserves.
     pub(crate) name: Option<String>,
     pub(crate) program: OsString,
     pub(crate) arg0: Option<OsString>,
     pub(crate) args: Vec<OsString>,
-    /// Changes of the relay's environment; `None` removes a variable.
+    /// Changes to the environment that the process inherits from the relay. `None` removes a variable.
     pub(crate) env: Vec<(OsString, Option<OsString>)>,
-    /// Without it, the process runs in the directory of the relay.
+    /// The working directory. If `None`, the process runs in the relay's working directory.
     pub(crate) current_dir: Option<OsString>,
-    /// Make that directory first.
+    /// Whether to create `current_dir` before the spawn.
     pub(crate) makes_dir: bool,
-    /// Whether standard output carries frames, apart from the console.
+    /// Whether standard output carries frames, and is therefore kept separate from the console.
     pub(crate) has_frames: bool,
 }
 
@@ -118,7 +121,7 @@ pub(crate) enum FromRelay {
         process: u64,
         event: ProcessEvent,
     },
-    /// The answer to `File`: an error as text if it is not complete.
+    /// The answer to `File`. The outcome is an error message if the file was not written completely.
     Written {
         number: u64,
         outcome: Result<Placed, String>,
@@ -127,12 +130,12 @@ pub(crate) enum FromRelay {
         number: u64,
         files: Vec<FetchedFile>,
     },
-    /// Where the process crashed. Comes between its `Exited` and its `Gone`.
+    /// Reports where the process crashed. Sent between its `Exited` and `Gone` events.
     Crashed {
         process: u64,
         report: CrashReport,
     },
-    /// The kernel has killed the process for lack of memory. Comes before its `Exited`.
+    /// The kernel killed the process for lack of memory. Sent before its `Exited` event.
     OutOfMemory {
         process: u64,
     },
@@ -141,9 +144,9 @@ pub(crate) enum FromRelay {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RelayHello {
     pub(crate) protocol: u32,
-    /// The directory for the directories of the nodes there.
+    /// The parent directory of the node directories on the host.
     pub(crate) directory: OsString,
-    /// The folder of the portable copy, if the relay runs from one.
+    /// The directory of the portable copy of the executable, if the relay runs from such a copy.
     pub(crate) portable: Option<String>,
     /// The directory for copied programs.
     pub(crate) programs: OsString,
@@ -156,7 +159,7 @@ pub(crate) struct RelayHello {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Network {
     pub(crate) host: String,
-    /// The same for all processes that share a loopback interface.
+    /// Identifies the network namespace. It is equal for all processes that share a loopback interface.
     pub(crate) namespace: String,
     /// The address that the user has set on the host.
     pub(crate) chosen: Option<IpAddr>,
@@ -166,7 +169,7 @@ pub(crate) struct Network {
     pub(crate) outward: IpAddr,
 }
 
-/// An error of `execve` and what comes before it: an error number, or a text if there is none.
+/// Why a spawn failed, in `execve` or in an earlier step: an error number if there is one, and a message otherwise.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum FarSpawnFailure {
     Os(i32),

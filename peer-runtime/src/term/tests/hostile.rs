@@ -1,8 +1,8 @@
-//! Bytes that are no terms, or that promise more than there is.
+//! Tests for malformed input: bytes that are not a term, or lengths that exceed the input.
 
 use super::*;
 
-/// The error for these bytes, from every way to read them.
+/// Returns the error message for `bytes`, after checking that every way to decode them gives the same error.
 #[track_caller]
 fn problem(bytes: &[u8]) -> String {
     let error = Term::from_binary(bytes).unwrap_err().to_string();
@@ -32,7 +32,7 @@ fn a_length_is_no_promise() {
     assert_eq!(problem(&[131]), short);
     assert_eq!(problem(&[131, tag::COMPRESSED, 0, 0]), short);
     assert!(problem(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864"));
-    assert!(problem(&[131, tag::COMPRESSED, 3, 255, 255, 255]).starts_with("the compressed term: "));
+    assert!(problem(&[131, tag::COMPRESSED, 3, 255, 255, 255]).starts_with("cannot decompress the term: "));
     assert!(problem(&[]).contains("131") && problem(&[130, 97, 1]).contains("131"));
 }
 
@@ -46,7 +46,7 @@ fn nested_terms_have_a_limit() {
         assert_eq!(problem(&nested(1_000_000)), Problem::Deep(DEPTH).to_string());
         assert_eq!(problem(&nested(DEPTH + 1)), Problem::Deep(DEPTH).to_string());
     }
-    // The deepest ones fit on the stack of a thread.
+    // Terms at the maximum depth must not overflow the stack of a thread.
     let chain = |levels| (0..levels).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
     let deepest = term(&chain(DEPTH));
     assert_eq!(deepest.to_string().matches("link").count(), DEPTH);
@@ -97,7 +97,7 @@ fn what_erlang_has_not_is_refused() {
     }
 }
 
-/// All that a reader allocates at once is the tree, and each of its terms has at least one byte of the input.
+/// The decoder allocates only the tree of terms, and each term in the tree consumes at least one byte of input.
 #[test]
 fn memory_is_bounded_by_the_input() {
     assert!(size_of::<Term>() <= 64, "{}", size_of::<Term>());

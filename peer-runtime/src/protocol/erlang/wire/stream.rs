@@ -1,4 +1,5 @@
-//! How the terms of OTP's `peer` module lie in a stream: each behind its length, or as special characters among text.
+//! The framing of terms in OTP's `peer` module: a term either has a length prefix, or is encoded as special characters
+//! within text.
 
 use crate::protocol::wire::dialect::Decode;
 use crate::protocol::wire::item::{Item, TooLong};
@@ -8,16 +9,17 @@ use crate::util::buffers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// Each term stands behind its length of four bytes: TCP.
+    /// Each term has a four-byte length prefix. Used over TCP.
     Length,
-    /// The stream also carries text: standard input and output. A term, its length and its checksum become characters
-    /// that no text has in such a row: `11hhhh11` and `11llll11` for the two halves of each byte.
+    /// Used over standard input and output, where the stream also carries text. Each byte of a term, of its length and
+    /// of its checksum is sent as two bytes, `11hhhh11` and `11llll11`, that hold its high and low nibble. Ordinary
+    /// text never contains a run of such bytes.
     Characters,
 }
 
 impl Framing {
     pub(super) fn append(self, term: &[u8], out: &mut Vec<u8>) {
-        // Longer ones exceed the limit of every frame.
+        // Saturating is harmless, because a term this long exceeds every frame limit.
         let length = u32::try_from(term.len()).unwrap_or(u32::MAX).to_be_bytes();
         match self {
             Self::Length => {
@@ -35,28 +37,30 @@ impl Framing {
     }
 }
 
-/// Whether a byte can be a part of a term. Text in UTF-8 has such bytes, too, but then one of another kind follows.
+/// Whether a byte can be part of an encoded term. UTF-8 text also contains such bytes, but there a continuation byte
+/// always follows.
 fn is_special(byte: u8) -> bool {
     byte & 0xc3 == 0xc3
 }
 
-/// Appends the message that replaces a term beyond the limit. Takes its first [`HEAD`] bytes, its length and the limit.
+/// A function that appends the substitute message for an oversized term. Its arguments are the term's first [`HEAD`]
+/// bytes, its length, and the limit.
 type Substitute = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Problem>;
 
-/// Finds the terms in what this process receives, and translates them.
+/// Finds the terms in the incoming byte stream, and translates them into this crate's messages.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     framing: Framing,
     translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
     substitute: Option<Substitute>,
-    /// How many bytes of the stream still belong to a term that was replaced.
+    /// How many more bytes of the stream must be skipped, because they belong to an oversized term that was replaced.
     skipped: usize,
-    /// The halves of bytes that may be terms, from `start` on.
+    /// The received nibbles that may belong to terms. Those before `start` are already consumed.
     halves: Vec<u8>,
     start: usize,
-    /// Whether they may contain a whole term.
+    /// Whether `halves` may still contain a complete term.
     is_unsettled: bool,
-    /// The last item.
+    /// The buffer for the most recently decoded item.
     item: Vec<u8>,
 }
 
@@ -68,16 +72,17 @@ enum Found {
     Message,
 }
 
-/// The halves of a length, and of a checksum.
+/// The number of nibbles in the length prefix of a term, and also in its checksum.
 const AROUND: usize = 8;
-/// The halves of a length, and of the version with which each term begins.
+/// The number of nibbles in the length prefix and the version byte, with which every term begins.
 const START: usize = AROUND + 2;
 const VERSION: [u8; 2] = [tag::VERSION >> 4, tag::VERSION & 15];
-/// Each message is a tuple.
+/// The nibbles of the tuple tag, which follows the version byte in every message.
 const TUPLE: [u8; 2] = [tag::SMALL_TUPLE >> 4, tag::SMALL_TUPLE & 15];
-/// The bytes at the start of a term that identify its message. Less than any limit.
+/// How many bytes from the start of a term are enough to identify its message. This is less than any frame limit.
 const HEAD: usize = 1024;
-/// How many wrong beginnings of a term are tried. Each costs as much as its length.
+/// How many false term starts are tried before all buffered nibbles count as text. Each try takes time proportional to
+/// the claimed length.
 const TRIES: usize = 16;
 
 impl Decode for Decoder {
@@ -116,7 +121,7 @@ impl Decoder {
         }
     }
 
-    /// Makes it skip terms beyond the limit, without storing them.
+    /// Makes the decoder skip oversized terms without buffering them, and emit the message from `substitute` instead.
     pub(crate) fn substituting(self, substitute: Substitute) -> Self {
         Self { substitute: Some(substitute), ..self }
     }
@@ -155,19 +160,20 @@ impl Decoder {
             let next = bytes.get(at + 1);
             if !is_special(byte) || next.is_some_and(|next| (0x80..0xc0).contains(next)) {
                 if (1..START).contains(&(self.halves.len() - self.start)) {
-                    // Without the whole start of a term before it, what looked like a term was text: Latin-1, for example.
+                    // Text interrupts before a complete term header, so the buffered nibbles were text too, for example
+                    // Latin-1.
                     self.item.clear();
                     self.drop_halves(usize::MAX);
                     return (at, Some(Item::Console(&self.item)));
                 }
-                // Text, as far as the next byte that may belong to a term.
+                // Return the text up to the next byte that may belong to a term.
                 let is_end = |at: &usize| is_special(bytes[*at]) && !matches!(bytes.get(at + 1), Some(0x80..0xc0));
                 let end = (at + 1..bytes.len()).find(is_end).unwrap_or(bytes.len());
                 return (end, Some(Item::Console(&bytes[at..end])));
             }
             if self.skipped > 0 {
                 if next.is_none() && self.skipped > 1 {
-                    return (at, None); // It may begin a character.
+                    return (at, None); // The last byte may begin a UTF-8 character.
                 }
                 self.skipped -= 1;
                 continue;
@@ -176,7 +182,7 @@ impl Decoder {
             self.halves.push(byte >> 2 & 15);
             if self.wanted(limit).is_none_or(|wanted| self.halves.len() - self.start < wanted) {
                 if next.is_none() {
-                    // The last byte may be the first one of a character, also within a term.
+                    // Wait for more input: the last byte may begin a UTF-8 character, even in the middle of a term.
                     self.halves.pop();
                     return (at, None);
                 }
@@ -194,8 +200,8 @@ impl Decoder {
         if found == Found::Message { Item::Frame(&self.item) } else { Item::Console(&self.item) }
     }
 
-    /// How many halves the term has, with its length and its checksum, if its start has arrived. What cannot be a
-    /// term wants nothing more.
+    /// Returns the number of nibbles needed to process the term at `start`, including its length and checksum. Returns
+    /// `None` if the term's header is incomplete, and 0 if the nibbles cannot be a term.
     fn wanted(&self, limit: usize) -> Option<usize> {
         let (length, version) = self.halves.get(self.start..self.start + START)?.split_at(AROUND);
         if version != VERSION {
@@ -209,8 +215,8 @@ impl Decoder {
         Some(if (1..=limit).contains(&length) { 2 * length + 2 * AROUND } else { 0 })
     }
 
-    /// Takes a whole term, or the text before it, from the halves. A wrong length or checksum means that the first of them
-    /// was text.
+    /// Extracts a complete term, or the text before it, from the buffered nibbles. An invalid length or checksum means
+    /// that the first nibble was text.
     fn settle(&mut self, limit: usize) -> Found {
         self.item.clear();
         self.is_unsettled = false;
@@ -242,7 +248,7 @@ impl Decoder {
         if self.item.is_empty() { Found::Nothing } else { Found::Text }
     }
 
-    /// Turns the first halves into the text that they were.
+    /// Converts the first `count` buffered nibbles back into the text bytes that they came from.
     fn drop_halves(&mut self, count: usize) {
         let end = self.halves.len().min(self.start.saturating_add(count));
         self.item.extend(self.halves[self.start..end].iter().map(|half| 0xc3 | half << 2));
@@ -262,7 +268,8 @@ impl Decoder {
         self.substitute?(head, length, limit, &mut message).ok().map(|()| message)
     }
 
-    /// The message for a term. What is none stays as it is: its reader refuses it.
+    /// Translates `term` into a message in `self.item`. A term that is not a valid message is copied unchanged, and is
+    /// rejected later when the frame is decoded.
     fn translate(&mut self, term: &[u8]) {
         self.item.clear();
         if (self.translate)(term, &mut self.item).is_err() {
@@ -281,7 +288,7 @@ mod tests {
         Ok(())
     }
 
-    /// The text and the terms of a stream that arrives in pieces of this size.
+    /// Decodes `stream` in chunks of `piece` bytes, and returns the text and the terms in it.
     fn decoded(framing: Framing, stream: &[u8], piece: usize) -> (Vec<u8>, Vec<Vec<u8>>) {
         let mut decoder = Decoder::new(framing, copy).substituting(|_, _, _, out| copy(b"large", out));
         let (mut text, mut terms, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
@@ -322,7 +329,8 @@ mod tests {
     fn any_text_may_stand_between_terms() {
         let long = [&[tag::VERSION][..], &[0xff; 300], &[0; 5000]].concat();
         let terms = [&b"\x83a\x05"[..], &long[..301], &long];
-        // UTF-8; Latin-1, whose characters look like a half of a byte; many of them; and binary data.
+        // The cases: UTF-8, Latin-1 characters that look like encoded nibbles, long runs of such characters, and binary
+        // data.
         for text in [
             "é€\n".as_bytes(),
             b"\xdf\n",
