@@ -1,6 +1,6 @@
 //! Erlang terms: the binary format in which Erlang nodes exchange data, and its mapping to serde values.
 //!
-//! `docs/erlang/data.md` in the book describes how Rust values map to terms.
+//! `docs/src/erlang/data.md` in the book describes how Rust values map to terms.
 
 use std::any::Any;
 use std::borrow::Cow;
