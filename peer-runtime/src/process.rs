@@ -1,4 +1,5 @@
-//! Starts and ends processes: the keeper, its client in the origin, command lines and other hosts.
+//! Starts and stops processes. Contains the keeper, the keeper's client in the origin, command-line construction, and
+//! support for other hosts.
 
 pub(crate) mod client;
 pub(crate) mod host;

@@ -1,5 +1,5 @@
-//! Processes that the keeper spawns: requests to the keeper, and events from it. The keeper is their parent, so nothing
-//! here waits for a pid.
+//! The origin's client of the keeper: it asks the keeper to spawn processes, and receives their events. The keeper is
+//! the parent of those processes, so this module never waits for their pids.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -28,7 +28,7 @@ pub(crate) use keeper::{end_keeper, interrupted, run_by};
 pub(crate) use replace::replace;
 pub(crate) use request::{Output, SpawnRequest};
 
-/// A new process, and this side's ends of its pipes.
+/// A newly spawned process, with the origin's ends of its pipes.
 #[derive(Debug)]
 pub(crate) struct Spawned {
     pub(crate) process: Arc<Process>,
@@ -44,11 +44,12 @@ enum Role {
     Guard,
 }
 
-/// Bounds the requests in flight, since the kernel bounds descriptors in flight.
+/// Limits the number of concurrent spawn requests, because the kernel limits how many file descriptors can be in
+/// transit over sockets.
 static REQUESTS: Semaphore = Semaphore::const_new(16);
 
-/// Spawns a process. `name` is the name of a peer; the error is `AddrInUse` if the name is taken. Call it on the I/O
-/// thread.
+/// Spawns a process. If it is a peer, `name` is the peer's name, and the call fails with `AddrInUse` if that name is
+/// taken. Call it on the I/O thread.
 pub(crate) async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Local).await
 }
@@ -58,8 +59,8 @@ pub(crate) async fn spawn_relayed(request: SpawnRequest, name: Option<&str>) -> 
     spawn_as(request, name, Role::Relayed).await
 }
 
-/// Spawns a *guard*: a process that removes what it has created elsewhere, such as a container, when it gets SIGTERM.
-/// When the origin ends, the keeper sends that signal and waits for the guard.
+/// Spawns a *guard*: a process that creates an external resource, such as a container, and removes it on SIGTERM. When
+/// the origin exits, the keeper sends SIGTERM to the guard and waits for it.
 pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
     spawn_as(request, None, Role::Guard).await
 }
@@ -69,11 +70,11 @@ async fn spawn_as(request: SpawnRequest, name: Option<&str>, role: Role) -> io::
 }
 
 async fn spawn_once(request: &SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
-    // It is never closed.
+    // `acquire` cannot fail, because the semaphore is never closed.
     let _permit = REQUESTS.acquire().await.map_err(io::Error::other)?;
     let keeper = Keeper::current()?;
     match spawn_by(&keeper, request, name, role).await {
-        // The keeper died during the request, and all its children with it: tries again with a new keeper.
+        // The keeper died during the request, and all its children died with it. Retry with a new keeper.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe || keeper.is_lost() => {
             keeper.until_lost().await;
             spawn_by(&Keeper::current()?, request, name, role).await
@@ -89,7 +90,7 @@ async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&st
     let tag = keeper.free_tag();
     let process = tokio::select! {
         spawned = keeper.spawn(Spawn { is_guard: role == Role::Guard, is_held, ..request.to_wire(tag, name)? }, theirs) => spawned?,
-        // If the keeper spawns the process later, it is killed.
+        // If the keeper spawns the process after this time-out, the process is killed.
         () = Deadline::after(KEEPER_ANSWER).passed() => return Err(keeper.socket.silent()),
     };
     if let Some(tracing) = tracing {

@@ -1,5 +1,6 @@
-//! Processes on other hosts. The origin starts a relay there, behind `ssh` or another launcher: this executable, which
-//! has a keeper of its own. One connection carries all processes of the host. Without the feature `hosts`, there is none.
+//! Runs processes on other hosts. The origin uses `ssh` or another launcher to start a relay on the host. The relay is
+//! a copy of this executable, with its own keeper. A single connection carries the I/O of all processes on that host.
+//! This requires the feature `hosts`.
 
 #[cfg(not(hosts))]
 mod none;

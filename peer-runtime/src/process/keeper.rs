@@ -1,7 +1,8 @@
 //! The keeper: the process between an origin and its peers, and the parent of all peers.
 //!
-//! It spawns the processes that the origin requests, and reports how they end. It inherits orphans, so everything that
-//! a peer starts stays below it. When the origin ends, for whatever reason, the keeper ends everything below itself.
+//! It spawns the processes that the origin requests, and reports their exits. It also adopts orphans, so every process
+//! that a peer starts remains its descendant. When the origin exits for any reason, the keeper kills all its
+//! descendants.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -22,21 +23,22 @@ mod supervisor;
 use origin_socket::{OriginSocket, Received, Request};
 use supervisor::Supervisor;
 
-/// From the end of an origin's test runner until the keeper kills the origin, unless the origin reports an interrupt.
+/// How long the keeper waits after the origin's test runner has exited before it kills the origin. This applies unless
+/// the origin reports an interrupt.
 const RUNNER_GONE: Duration = Duration::from_millis(500);
-/// From the end of an origin's test runner until the keeper kills an origin that reported an interrupt and ends in
-/// order; more than its nested cleanup takes.
+/// The longer wait that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting down cleanly. It
+/// exceeds the time that the origin's nested cleanup takes.
 const RUNNER_INTERRUPTED: Duration = Duration::from_secs(30);
 
-/// The descriptors below this one are the standard ones.
+/// The first file descriptor after the standard streams.
 const FIRST_FREE: u32 = 3;
 
 const MOST_URGENT: i32 = -20;
 
-/// Serves the origin, whose socket is standard input, and ends with it.
+/// Runs the keeper. It serves the origin over the socket on standard input, and exits when the origin exits.
 pub(crate) fn serve(start: &Start) -> ! {
     if let Err(error) = begin(start) {
-        // Fails if the origin has ended.
+        // Report the error to the origin. Sending fails if the origin has already exited.
         let unable = FromKeeper::Unable { why: error.to_string() };
         let _ = OriginSocket::take_stdin().and_then(|mut socket| socket.send(&unable));
     }
@@ -48,7 +50,7 @@ fn begin(start: &Start) -> io::Result<()> {
     let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
     os::close_from(start, FIRST_FREE);
     let signals = os::block_signals(start).map_err(with("signalfd"))?;
-    // An interrupt at the origin's terminal must not end this process.
+    // Start a new session, so that an interrupt from the origin's terminal does not kill the keeper.
     rustix::process::setsid().map_err(io::Error::from).map_err(with("setsid"))?;
     let orphans = Orphans::adopt()?;
     let origin = std::os::unix::process::parent_id();
@@ -57,16 +59,16 @@ fn begin(start: &Start) -> io::Result<()> {
     let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice);
     let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
     if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
-        // Fails if the origin has ended.
+        // Sending fails if the origin has already exited.
         let _ = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() });
     }
     supervisor.end_all();
     Ok(())
 }
 
-/// Takes the highest priority, and returns the previous nice value.
+/// Raises the keeper to the highest scheduling priority, and returns the previous nice value.
 ///
-/// A process that keeps forking takes many shares of the processors. The keeper needs enough of them to end it.
+/// A process that keeps forking can use most of the CPU time, and the keeper needs enough CPU time to kill it.
 fn raise_priority() -> io::Result<i32> {
     let before = rustix::process::getpriority_process(None)?;
     os::set_session_priority(MOST_URGENT);
@@ -95,7 +97,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             return Ok(());
         }
         if !ready[0] {
-            // Kills the origin only if no request is left to read: one may report an interrupt, which extends the time.
+            // Kill the origin only when no request is pending, because a pending request may report an interrupt and
+            // extend the grace period.
             if left.is_zero() {
                 return handle.signal(Signal::KILL);
             }
@@ -115,12 +118,12 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                         return handle.signal(Signal::KILL);
                     }
                 }
-                // The origin is not the parent of this process.
+                // The sender is not the parent of this process, so stop serving.
                 ToKeeper::Keep { .. } => return Ok(()),
                 ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
                 ToKeeper::Process { tag, request } => match request {
                     ProcessRequest::Release => supervisor.release(tag),
-                    // On this machine the origin looks at its processes itself.
+                    // Ignore this request, because the origin examines local processes itself.
                     ProcessRequest::Examine(_) => {}
                     ProcessRequest::Kill => supervisor.kill(tag),
                     ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal.native()),
@@ -133,7 +136,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
     }
 }
 
-/// Opens the runner above the origin, if the origin is still its child.
+/// Opens a handle to the test runner. Returns `None` if the runner is no longer the origin's parent.
 fn open_runner(runner: u32, origin: u32) -> Option<ProcessHandle> {
     let handle = ProcessHandle::open(runner).ok()?;
     (tree::Seen::read(origin)?.parent == runner).then_some(handle)

@@ -1,5 +1,5 @@
-//! Turns options into a command line: for this executable, for another one, for one behind a prefix, or for a program
-//! that is not a node.
+//! Builds a command line from start options. The command can run this executable, another executable, an executable
+//! behind a wrapper command, or a program that is not a node.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -27,18 +27,18 @@ use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest};
 use crate::util::name;
 
-/// The argument that makes a process a node that does not run its main.
+/// The argument that makes a process run as a node instead of running its `main`.
 pub(crate) const SELF: &str = "--peer-node=1:self";
-/// The argument that makes a process a node that also runs its main.
+/// The argument that makes a process run as a node in addition to running its `main`.
 pub(crate) const MAIN: &str = "--peer-node=1:main";
 
-/// The name of that argument, as programs that do not know it print it.
+/// The name of the `--peer-node` flag, as it appears in the error messages of programs that do not recognize it.
 pub(crate) const FLAG: &str = "peer-node";
 
 /// The name of the folder with the programs that were built from other releases.
 pub(crate) const RELEASES: &str = "peer-releases";
 
-/// The process to spawn for `options`. Fails if `post_process_args` returned invalid arguments.
+/// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
 pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     if let Some(erlang) = &options.erlang {
         return erlang::request(erlang, options);
@@ -55,8 +55,8 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     args.extend(options.args.iter().cloned());
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
-        // Without this argument, main would run instead of the node. `MAIN` is not checked: behind a prefix it may be
-        // part of another argument.
+        // Without `SELF`, the process would run `main` instead of the node. There is no such check for `MAIN`, because
+        // a wrapper command may embed it in another argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
             let problem = format!("the argument `{SELF}` is missing, without which the process does not become a node");
             return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {problem}")));
@@ -76,7 +76,8 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     Ok(SpawnRequest { program, arg0, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
-/// The process to spawn for a command beside the peer of `options`, with the peer's environment and directory.
+/// Builds the spawn request for a helper command that runs with the environment and directory of the peer with these
+/// `options`.
 pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
     SpawnRequest {
         program: program_of(command, options),

@@ -1,4 +1,5 @@
-//! Finds a crash and its line from outside, so that the descriptors and signal handlers of the process do not matter.
+//! Detects a crash and its source location from outside the process. Detection therefore does not depend on the
+//! process's own file descriptors or signal handlers.
 
 #[cfg(not(stacks))]
 mod none;

@@ -1,4 +1,4 @@
-//! The descriptors of a new process, and this side's ends of its pipes.
+//! Creates the file descriptors for a new process, and the origin's ends of its pipes.
 
 use std::fs::File;
 use std::io;
@@ -11,17 +11,18 @@ use crate::os;
 use crate::protocol::wire::keeper::DESCRIPTORS;
 use crate::util::name;
 
-/// The origin's ends of standard input, of the frames and of the console.
+/// The origin's ends of a process's pipes: standard input, frames, and console output.
 type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
 
-/// Makes the descriptors of the new process, its directory first, and this side's ends.
+/// Returns the descriptors for the new process (working directory, stdin, stdout, stderr), and the origin's ends of the
+/// pipes.
 pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
     let mut options = File::options();
     options.read(true).custom_flags((os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY).bits().cast_signed());
     let directory = match &request.current_dir {
         None => options.open(".")?,
         Some(path) => options.open(path).map_err(|error| {
-            // A lack of descriptors is not an error of the directory.
+            // Do not blame the directory if this process has run out of file descriptors.
             if name::is_short(&error) { error } else { not_entered(&error) }
         })?,
     };
@@ -60,7 +61,7 @@ fn copy(fd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
     }
 }
 
-/// The reading and the writing end of a pipe.
+/// Creates a pipe, and returns its read end and its write end.
 fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     let (read, write) = io::pipe()?;
     Ok((OwnedFd::from(read), OwnedFd::from(write)))

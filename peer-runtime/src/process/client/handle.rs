@@ -26,21 +26,22 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
 
-/// How long a relay may take to report the condition of a process. Then the process counts as healthy.
+/// How long to wait for a relay to report the condition of a process. After this time-out, the process is assumed to be
+/// healthy.
 const EXAMINED: Duration = Duration::from_secs(2);
 
-/// What supervises processes: the keeper on this machine, or that of another host.
+/// A supervisor of processes: either the local keeper, or the keeper on another host.
 pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
-    /// Has no effect if the keeper is gone: its processes are ending anyway.
+    /// Sends a request about a process. Does nothing if the keeper is gone, since its processes are then ending anyway.
     fn request(&self, tag: ProcessTag, request: ProcessRequest);
 
-    /// The error if it does not answer in time.
+    /// Returns the error to report when the keeper does not answer in time.
     fn silent(&self) -> io::Error;
 
-    /// Whether it is on this machine.
+    /// Whether the keeper runs on this machine.
     fn is_here(&self) -> bool;
 
-    /// The address of its host, unless it is on this machine.
+    /// Returns the address of the keeper's host, or `None` if the keeper runs on this machine.
     fn address(&self) -> Option<HostAddress> {
         None
     }
@@ -51,26 +52,27 @@ pub(crate) struct Process {
     tag: ProcessTag,
     pub(crate) pid: u32,
     keeper: Arc<dyn ProcessKeeper>,
-    /// Whether the origin has requested to kill it.
+    /// Whether the origin has asked the keeper to kill this process.
     is_to_end: AtomicBool,
     exit: watch::Sender<Option<Reason>>,
     keeper_error: OnceLock<String>,
-    /// Set for a peer on this machine.
+    /// The crash detector. Set only for a peer on this machine.
     crash_watch: OnceLock<CrashWatch>,
-    /// On another host: where it crashed.
+    /// For a process on another host: the crash location that the relay reported.
     far_crash: OnceLock<CrashReport>,
-    /// On another host: what the latest examination has said about tracing.
+    /// For a process on another host: the note on side effects of tracing from the relay's latest check.
     far_remark: Mutex<Option<String>>,
-    /// How many processes the kernel had killed for lack of memory, when this one was spawned.
+    /// The kernel's count of out-of-memory kills at the time when this process was spawned.
     killed_before: u64,
-    /// On another host: whether the kernel there has killed this one for that.
+    /// For a process on another host: whether that host's out-of-memory killer has killed it.
     ran_out_of_memory: AtomicBool,
-    /// The processes that it leaked, set when all its descendants have ended.
+    /// The processes that this process leaked. Set once all its descendants have exited.
     gone: watch::Sender<Option<Vec<LeakedProcess>>>,
-    /// The number of the latest pause or resume. One runs at a time, and ignores a late answer to an earlier one.
+    /// The sequence number of the latest pause or resume request. The lock allows one request at a time, and the number
+    /// lets a request ignore late answers to earlier requests.
     turn: tokio::sync::Mutex<u32>,
     pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
-    /// On another host: who waits for its condition, oldest first.
+    /// For a process on another host: the callers waiting for the relay to report its condition, oldest first.
     examining: Mutex<VecDeque<oneshot::Sender<Condition>>>,
 }
 
@@ -98,7 +100,7 @@ impl Process {
         }
     }
 
-    /// Whether it runs on this machine, so that its pid means something here.
+    /// Whether the process runs on this machine, so that its pid is valid here.
     pub(crate) fn is_here(&self) -> bool {
         self.keeper.is_here()
     }
@@ -107,7 +109,8 @@ impl Process {
         self.keeper.address()
     }
 
-    /// Whether `pid` names another process in its session on this machine. An id from a container or a host does not.
+    /// Whether `pid` is another local process in this process's session. A pid reported from inside a container or from
+    /// another host does not match.
     pub(crate) fn has_descendant(&self, pid: u32) -> bool {
         pid != self.pid
             && self.is_here()
@@ -119,13 +122,14 @@ impl Process {
         self.exit.borrow().is_some()
     }
 
-    /// Whether the process itself is ending or has ended. On this machine it asks the kernel, which knows before the
-    /// keeper does.
+    /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
+    /// knows before the keeper does.
     pub(crate) fn condition(&self, look: Look) -> Condition {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
         }
-        // In the order of a crash, so that one that advances meanwhile is not missed.
+        // Check the stages in the order in which a crash passes through them, so that a crash that advances during the
+        // checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
         let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(look));
         if matches!(of_handler, Condition::InCrashHandler(_)) {
@@ -150,7 +154,8 @@ impl Process {
         io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Healthy)
     }
 
-    /// Whether the kernel has killed processes for lack of memory since this one was spawned. Ask after its SIGKILL.
+    /// Whether the kernel has killed any process for lack of memory since this process was spawned. Call it after this
+    /// process has died of SIGKILL.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
         match self.is_here() {
             true => memory::has_run_out(self.killed_before),
@@ -158,17 +163,18 @@ impl Process {
         }
     }
 
-    /// Records what its host reports about that.
+    /// Records the relay's report that the process was killed for lack of memory.
     pub(crate) fn host_ran_out_of_memory(&self) {
         self.ran_out_of_memory.store(true, Ordering::Release);
     }
 
-    /// The error of its keeper, if the process ended because the keeper failed.
+    /// Returns the keeper's error if the process ended because its keeper failed.
     pub(crate) fn keeper_error(&self) -> Option<&str> {
         self.keeper_error.get().map(String::as_str)
     }
 
-    /// Begins to watch for its crash. With [`Tracing::Lasting`] the keeper holds the process, and this continues it.
+    /// Starts watching the process for a crash. With [`Tracing::Lasting`] the keeper has spawned the process stopped,
+    /// so this also resumes it.
     pub(super) fn watch_and_release(&self, tracing: Tracing) {
         self.crash_watch.get_or_init(|| CrashWatch::begin(self.pid, tracing));
         if tracing == Tracing::Lasting {
@@ -176,17 +182,18 @@ impl Process {
         }
     }
 
-    /// Whether it was traced from its start.
+    /// Whether the process was traced from its start.
     pub(crate) fn is_traced(&self) -> bool {
         self.crash_watch.get().is_some_and(CrashWatch::is_traced)
     }
 
-    /// Says how tracing may have changed its behaviour, and how to turn tracing off.
+    /// Returns a note on how tracing may have changed the process's behaviour, and how to turn tracing off.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         self.crash_watch.get().map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
 
-    /// Says where a traced process was when it ended for `reason`. Ask when it is [`gone`](Self::gone).
+    /// Returns the crash location of a traced process that exited for `reason`. Call it once the process is
+    /// [`gone`](Self::gone).
     pub(crate) async fn crash_report(&self, reason: &Reason) -> Option<CrashReport> {
         match self.crash_watch.get() {
             Some(watch) => watch.report(reason).await,
@@ -194,18 +201,18 @@ impl Process {
         }
     }
 
-    /// Records what its host reports about that.
+    /// Records the crash location that the relay has reported for this process.
     pub(crate) fn crashed_on_host(&self, report: CrashReport) {
         self.far_crash.get_or_init(|| report);
     }
 
-    /// Whether a signal has stopped it.
+    /// Whether a signal has stopped the process.
     pub(crate) fn is_stopped(&self) -> bool {
         self.crash_watch.get().is_some_and(CrashWatch::is_stopped)
             || self.is_here() && Seen::read(self.pid).is_some_and(|process| process.is_stopped())
     }
 
-    /// Whether the origin has requested to kill it.
+    /// Whether the origin has asked the keeper to kill this process.
     pub(crate) fn is_to_end(&self) -> bool {
         self.is_to_end.load(Ordering::Acquire)
     }
@@ -224,7 +231,7 @@ impl Process {
         }
     }
 
-    /// Waits until all its descendants have ended, too. Returns the processes that it leaked.
+    /// Waits until the process and all its descendants have exited. Returns the processes that it leaked.
     pub(crate) async fn gone(&self) -> Vec<LeakedProcess> {
         let gone = self.gone.subscribe().wait_for(Option::is_some).await.ok().and_then(|leaked| leaked.clone());
         gone.unwrap_or_default()
@@ -235,7 +242,7 @@ impl Process {
         self.keeper.request(self.tag, ProcessRequest::Kill);
     }
 
-    /// Sends `signal` to one process: this one, or `pid` below it.
+    /// Sends `signal` to the single process `pid`, which is either this process or one of its descendants.
     pub(crate) fn signal(&self, pid: u32, signal: Signal) {
         self.keeper.request(self.tag, ProcessRequest::Signal { pid, signal });
     }
@@ -245,7 +252,7 @@ impl Process {
         self.stop_or_continue(|turn| ProcessRequest::Pause { turn }).await
     }
 
-    /// Continues what [`pause`](Self::pause) stopped.
+    /// Resumes the processes that [`pause`](Self::pause) stopped.
     pub(crate) async fn resume(&self) -> io::Result<()> {
         self.stop_or_continue(|turn| ProcessRequest::Resume { turn }).await
     }
@@ -292,7 +299,8 @@ impl Process {
         }
     }
 
-    /// Records that its keeper was lost, for this reason, and that nothing more will be reported about it.
+    /// Records that the process's keeper was lost for `reason`. The keeper will report no further events for the
+    /// process.
     pub(crate) fn lost(&self, reason: Reason) {
         self.exit.send_if_modified(|exit| {
             let is_new = exit.is_none();

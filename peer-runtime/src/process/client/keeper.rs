@@ -1,4 +1,5 @@
-//! The origin's side of its keeper, which starts with the first peer: requests, events, and the loss of the keeper.
+//! The origin's handle to its keeper. It sends requests, dispatches events, and handles the loss of the keeper. The
+//! keeper is started together with the first peer.
 
 use std::collections::HashMap;
 use std::io;
@@ -30,10 +31,10 @@ use crate::util::mutex::Mutex;
 use crate::util::name;
 use crate::util::threads;
 
-/// Test runners that do not end their tests when they are killed.
+/// The test runners that leave their test processes running when the runner is killed.
 const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];
 
-/// The runner that this process must not outlive.
+/// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();
 
 /// Records the parent of this test executable if it is a test runner. The keeper kills this process when that runner
@@ -50,10 +51,11 @@ pub(crate) fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
 
-/// Set when an interrupt ends this process in order.
+/// Set when this process is shutting down cleanly after an interrupt.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Reports to the keeper that an interrupt is ending this process in order, and may have ended the runner above it.
+/// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
+/// ended the parent test runner.
 pub(crate) fn interrupted() {
     INTERRUPTED.store(true, Ordering::SeqCst);
     let current = CURRENT.lock().clone();
@@ -73,9 +75,9 @@ enum Entry {
 #[derive(Debug)]
 pub(super) struct Keeper {
     pub(super) socket: Arc<KeeperSocket>,
-    /// Set until the keeper is reaped.
+    /// The keeper's process, or `None` once it has been taken for reaping.
     process: Mutex<Option<Child>>,
-    /// `None` once the keeper is lost.
+    /// The requested and running processes, keyed by tag. `None` once the keeper is lost.
     entries: Mutex<Option<HashMap<ProcessTag, Entry>>>,
     lost: watch::Sender<bool>,
     /// The message in which the keeper says why it cannot work.
@@ -152,7 +154,7 @@ impl Keeper {
         })
     }
 
-    /// A tag that no process of this keeper has.
+    /// Returns a random tag that none of this keeper's processes uses.
     pub(super) fn free_tag(&self) -> ProcessTag {
         let entries = self.entries.lock();
         loop {
@@ -163,7 +165,7 @@ impl Keeper {
         }
     }
 
-    /// Spawns a process, and returns it when it has executed its program.
+    /// Spawns a process, and returns its handle once the process has executed its program.
     pub(super) async fn spawn(&self, spawn: Spawn, descriptors: [OwnedFd; DESCRIPTORS]) -> io::Result<Arc<Process>> {
         let (answer, spawned) = oneshot::channel();
         let tag = spawn.tag;
@@ -240,18 +242,18 @@ impl Keeper {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
-    /// Handles the loss of the keeper. Kills what is left of its children and their descendants.
+    /// Handles the loss of the keeper, and kills any of its children and their descendants that are still running.
     fn lost(&self) {
-        // `None` if `end_keeper` has ended it.
+        // There is nothing to do if `end_keeper` has already shut the keeper down.
         let Some(mut keeper) = self.process.lock().take() else { return };
         let entries = self.entries.lock().take().unwrap_or_default();
         self.lost.send_replace(true);
-        // It may have spawned more processes than it reported.
+        // Search by tag, because the keeper may have spawned processes that it never reported.
         let roots = Roots::Tags(entries.keys().copied().filter(|tag| *tag > process_tag::UNIQUE).collect());
         let mut running = Vec::new();
         for entry in entries.into_values() {
             match entry {
-                Entry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // May have given up.
+                Entry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // The caller may be gone.
                 Entry::Running(process) => running.push(process),
             }
         }
@@ -260,7 +262,7 @@ impl Keeper {
             process.lost(Reason::KeeperLost);
         }
         let sweep = move || {
-            // Both fail if it has ended.
+            // Errors are ignored, since they only mean that the keeper has already exited.
             let _ = keeper.kill();
             let _ = keeper.wait();
             let search = Search::new();
@@ -270,28 +272,30 @@ impl Keeper {
                 process.happened(ProcessEvent::Gone { leaked: Vec::new() });
             }
         };
-        // On a thread of its own, since reading all processes takes a while. If no thread can be started, waiting
-        // callers time out.
+        // Sweep on a separate thread, because scanning all processes is slow. If the thread cannot be started, the
+        // waiting callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
     }
 }
 
-/// Makes the keeper end everything below it, and reaps the keeper: in many containers, process 1 reaps no orphans.
+/// Makes the keeper kill all its descendants and exit, and then reaps the keeper. Reaping is necessary because, in many
+/// containers, process 1 does not reap orphans.
 ///
-/// Runs last when this process ends in order. Later events of its peers are not reported.
+/// This is the last step of a clean exit of this process. Peer events that happen afterwards are not reported.
 pub(crate) extern "C" fn end_keeper() {
-    // In a forked child, these may be locked for ever.
+    // Use `try_lock`, because in a forked child these mutexes may stay locked forever.
     let current = CURRENT.try_lock().and_then(|current| current.clone());
     let Some(keeper) = current else { return };
     let Some(mut process) = keeper.process.try_lock().and_then(|mut process| process.take()) else { return };
     // In a forked child, `try_wait` fails: the keeper is not its child.
     if matches!(process.try_wait(), Ok(None)) && keeper.socket.finish().is_ok_and(|ended| ended) {
-        // It has ended, so this neither blocks nor fails.
+        // The keeper has exited, so this wait neither blocks nor fails.
         let _ = process.wait();
     }
 }
 
-/// An error about the keeper, of a kind that `execve` never returns.
+/// Creates an error about the keeper. `execve` never returns this error kind, so it cannot be mistaken for a failure to
+/// execute the program.
 fn no_keeper(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, what)
 }

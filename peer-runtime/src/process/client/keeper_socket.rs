@@ -36,7 +36,7 @@ impl ProcessKeeper for KeeperSocket {
     }
 }
 
-/// A frame to send, with the descriptors that go with its first byte.
+/// A frame to send, with the file descriptors that are attached to its first byte.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     /// The tag of the process to spawn; `None` for a request without an answer.
@@ -53,7 +53,7 @@ impl Outgoing {
         descriptors: Vec<OwnedFd>,
     ) -> io::Result<Self> {
         let mut frame = Vec::new();
-        // The kernel would refuse arguments of this size, with the same error.
+        // Report an oversized request as `E2BIG`, which is also the kernel's error for arguments of this size.
         message::append(&mut frame, LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
         Ok(Self { tag, frame, sent: 0, descriptors })
     }
@@ -68,7 +68,7 @@ pub(super) struct KeeperSocket {
 }
 
 impl KeeperSocket {
-    /// Takes a non-blocking socket. Call it on the I/O thread.
+    /// Wraps `socket`, which must be non-blocking. Call it on the I/O thread.
     pub(super) fn new(socket: OwnedFd, keeper: u32) -> io::Result<Self> {
         let socket = os::watch(socket, Interest::READABLE | Interest::WRITABLE)?;
         Ok(Self { keeper, socket, queue: Mutex::default(), queued: Notify::new() })
@@ -79,14 +79,15 @@ impl KeeperSocket {
         let _ = Outgoing::new(None, request, Vec::new()).and_then(|outgoing| self.send(outgoing));
     }
 
-    /// Closes the sending side, so that the keeper ends. Waits for a limited time, and returns whether it has ended.
+    /// Closes the sending side of the socket, which makes the keeper exit. Waits for a limited time, and returns
+    /// whether the keeper has exited.
     pub(super) fn finish(&self) -> io::Result<bool> {
         let keeper = ProcessHandle::open(self.keeper)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
         Ok(ProcessHandle::poll(&[&keeper], Vec::new(), KILLED)? == [true])
     }
 
-    /// The error if the keeper does not answer in time.
+    /// Returns the error to report when the keeper does not answer in time.
     pub(super) fn silent(&self) -> io::Error {
         let limit = timeouts::display(KEEPER_ANSWER);
         let text = format!("the keeper (os pid {}) has not answered for {limit}; is it stopped?", self.keeper);
@@ -121,7 +122,7 @@ impl KeeperSocket {
                     outgoing.descriptors.clear();
                 }
                 Err(Errno::INTR) => {}
-                // BSD kernels report the second error if the buffer has no room for the descriptors.
+                // BSD kernels return `EMSGSIZE` if the socket buffer has no room for the descriptors.
                 Err(Errno::AGAIN | Errno::MSGSIZE) => return Ok(false),
                 // The keeper closed its end before it had read everything.
                 Err(Errno::CONNRESET) => return Err(Errno::PIPE.into()),
@@ -131,8 +132,8 @@ impl KeeperSocket {
         Ok(true)
     }
 
-    /// Sends the queue until the keeper is gone. Passes errors of single frames, such as a lack of memory, to
-    /// `refused`.
+    /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack of memory, passes
+    /// the error to `refused`.
     pub(super) async fn drive(&self, refused: impl Fn(ProcessTag, io::Error)) {
         loop {
             self.queued.notified().await;
@@ -143,7 +144,8 @@ impl KeeperSocket {
                 match self.write(first) {
                     Ok(true) => drop(queue.pop_front()),
                     Ok(false) => ready.clear_ready(),
-                    // Half a frame cannot be taken back.
+                    // Give up if the keeper is gone or the frame was partly sent, since a partial frame corrupts the
+                    // stream.
                     Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => return,
                     Err(error) => {
                         let tag = queue.pop_front().and_then(|refused| refused.tag);

@@ -5,19 +5,19 @@ use std::time::{Duration, Instant};
 use crate::os;
 use crate::util::mutex::Mutex;
 
-/// How old the number of processes may be that the kernel has killed for lack of memory, when a peer starts.
+/// The maximum age of the cached count of out-of-memory kills that is used when a peer starts.
 const MEMORY_SEEN: Duration = Duration::from_secs(1);
 
-/// When this process last asked, and the answer.
+/// The cached count of out-of-memory kills, and the time at which it was read.
 static LAST: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
 
-/// How many processes of this machine the kernel has killed for that. Many peers may start at once, so the answer may be
-/// [`MEMORY_SEEN`] old.
+/// Returns how many processes the kernel has killed on this machine for lack of memory. Many peers may start at once,
+/// so the count is cached for up to [`MEMORY_SEEN`].
 pub(super) fn killed() -> u64 {
     within(MEMORY_SEEN)
 }
 
-/// Whether it has killed more than `before`.
+/// Whether the kernel's count of out-of-memory kills now exceeds `before`.
 pub(super) fn has_run_out(before: u64) -> bool {
     before < within(Duration::ZERO)
 }

@@ -17,18 +17,19 @@ use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
 use crate::util::name;
 use crate::util::timeouts::Deadline;
 
-/// The first and the longest pause before another attempt to execute a file that is open for writing. The pause doubles.
+/// The initial and the maximum delay before retrying to execute a file that is open for writing. The delay doubles
+/// after each attempt.
 const BUSY_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(512)];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Output {
     /// Two pipes. A node sends frames on the first one, and console output on the second one.
     Separate,
-    /// One pipe for both, so that the order of their output is kept.
+    /// One pipe for both standard output and standard error, which preserves the order of the output.
     Console,
     /// The origin's own standard output and standard error.
     Inherited,
-    /// Like `Console`. The process answers on its standard input, which is a socket.
+    /// Like `Console`, but standard input is a socket on which the process also sends replies.
     Duplex,
 }
 
@@ -40,13 +41,14 @@ pub(crate) struct SpawnRequest {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) output: Output,
-    /// The paths of the namespaces that it joins.
+    /// The paths of the namespaces that the process joins.
     pub(crate) namespaces: Vec<String>,
     pub(crate) intercept: Option<Intercept>,
 }
 
 impl SpawnRequest {
-    /// The value of a variable in the new process, if its parent has the value `inherited`.
+    /// Returns the value that an environment variable will have in the new process. `inherited` is its value in the
+    /// parent.
     pub(crate) fn variable(&self, name: &str, inherited: Option<OsString>) -> Option<OsString> {
         match self.env.iter().rev().find(|(changed, _)| changed == name) {
             Some((_, EnvValue::Set(value))) => Some(value.clone()),
@@ -55,7 +57,7 @@ impl SpawnRequest {
         }
     }
 
-    /// The message to the keeper, with the current environment of this process.
+    /// Builds the spawn message for the keeper, based on the current environment of this process.
     pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> io::Result<Spawn> {
         let bytes = |word: &OsStr| word.as_bytes().to_vec();
         let program = self.program.as_os_str();
@@ -85,7 +87,7 @@ impl SpawnRequest {
             env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
             env.push([prefix.as_bytes(), path.as_bytes()].concat());
         }
-        // Fails for a NUL byte, which the options refuse earlier.
+        // `CString::new` fails on a NUL byte, but option validation has already rejected NUL bytes.
         Ok(Spawn {
             tag,
             name: name.map(name::socket_name),
@@ -102,8 +104,8 @@ impl SpawnRequest {
     }
 }
 
-/// Repeats a spawn for a second while its program is open for writing. Even if the test has closed the file, a child
-/// that another thread is spawning may still have a copy of the descriptor.
+/// Retries a spawn for up to a second while the program file is open for writing. Even after the test has closed the
+/// file, a child that another thread is spawning may still hold a copy of the descriptor.
 pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(spawn: impl Fn() -> F) -> io::Result<T> {
     let [mut pause, longest] = BUSY_AGAIN;
     loop {
@@ -116,7 +118,8 @@ pub(super) async fn again_while_busy<T, F: Future<Output = io::Result<T>>>(spawn
     }
 }
 
-/// The kernel's error. Says so if the process could not enter its directory.
+/// Converts the keeper's spawn failure into an I/O error. The message names the step if setting up the directory,
+/// network or disk failed.
 pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Error {
     let error = io::Error::from_raw_os_error(errno);
     match step {
@@ -131,6 +134,6 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
 }
 
 pub(super) fn not_entered(error: &io::Error) -> io::Error {
-    // `execve` never fails with this kind.
+    // `execve` never fails with this error kind, so callers can tell the two failures apart.
     io::Error::new(io::ErrorKind::NotADirectory, format!("cannot enter its directory: {error}"))
 }

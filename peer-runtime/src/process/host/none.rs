@@ -1,4 +1,4 @@
-//! No other hosts: whatever asks for one fails, and says why.
+//! The stand-in for builds without support for other hosts. Any attempt to use another host fails with an explanation.
 
 use std::ffi::OsString;
 use std::io;
@@ -40,7 +40,7 @@ impl HostConnection {
     }
 }
 
-/// The stay of a peer on another host: there is none.
+/// The stand-in for a peer's use of another host. It has no values, because this build supports no other hosts.
 #[derive(Debug)]
 pub(crate) enum Stay {}
 

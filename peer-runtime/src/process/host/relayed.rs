@@ -1,4 +1,4 @@
-//! Both ends of a connection to a host, and what is copied over it.
+//! Both ends of the connection to another host, and the file transfers over that connection.
 
 mod connection;
 mod directory;

@@ -31,9 +31,10 @@ pub(super) enum Received {
 pub(super) struct OriginSocket {
     socket: OwnedFd,
     stream: Stream,
-    /// The descriptors of requests that have not arrived completely.
+    /// The received descriptors of requests whose frames have not fully arrived yet.
     descriptors: VecDeque<Descriptors>,
-    /// Bytes that the socket has not accepted yet: the origin may be stopped.
+    /// Outgoing bytes that the socket has not accepted yet. They are buffered because the origin may be stopped and not
+    /// reading.
     outgoing: Vec<u8>,
 }
 
@@ -51,7 +52,7 @@ impl OriginSocket {
         PollFd::new(&self.socket, PollFlags::IN | more)
     }
 
-    /// Reads what has arrived, without waiting.
+    /// Reads the requests that have arrived, without blocking.
     pub(super) fn receive(&mut self) -> io::Result<Received> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
         let mut control = RecvAncillaryBuffer::new(&mut space);

@@ -47,12 +47,12 @@ fn errno(error: &io::Error) -> i32 {
 
 fn strings(bytes: impl IntoIterator<Item = Vec<u8>>) -> Result<Vec<CString>, SpawnFailure> {
     let strings: Result<Vec<_>, _> = bytes.into_iter().map(CString::new).collect();
-    // Fails for a string with a NUL byte, which the options refuse earlier.
+    // `CString::new` fails on a NUL byte, but option validation has already rejected NUL bytes.
     let invalid = rustix::io::Errno::INVAL.raw_os_error();
     strings.map_err(|_| SpawnFailure { step: Step::Execute, errno: invalid })
 }
 
-/// The files to try for the program's name, in the order of the new process's `PATH`.
+/// Returns the candidate paths of the program, in the order of the new process's `PATH`.
 fn programs(spawn: &Spawn) -> Vec<Vec<u8>> {
     let program = &spawn.program;
     if program.contains(&b'/') || program.is_empty() {

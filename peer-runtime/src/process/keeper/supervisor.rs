@@ -1,4 +1,4 @@
-//! The children of the keeper: those it spawned, each with its descendants, and the orphans it inherited.
+//! Supervises the keeper's children: the processes that it spawned, their descendants, and the orphans that it adopted.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -18,22 +18,24 @@ use crate::os::{self, NameLease, Orphans, SignalFd};
 use crate::protocol::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use crate::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 
-/// How long the keeper waits at its end for the guards of containers, pods and jobs. A guard gives up earlier.
+/// How long an exiting keeper waits for guards to remove their containers, pods and jobs. A guard's own time-out is
+/// shorter.
 const GUARDS: Duration = Duration::from_secs(90);
 
-/// The most children to reap, or searches to repeat, before the keeper handles other events.
+/// The maximum number of children to reap, or of searches to repeat, before the keeper handles other events.
 const AT_ONCE: usize = 1000;
 
 struct Child {
     pid: u32,
     is_guard: bool,
-    /// Set when the child has ended: the kill of its descendants, and when it begins.
+    /// Set once the child has exited. Holds the state of killing its descendants, and the time at which the killing
+    /// starts.
     ending: Option<(SubtreeKill, Deadline)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
     pausing: Option<(Deadline, u32)>,
     /// The processes that a pause has stopped, by pid and start time.
     paused: HashSet<(u32, u64)>,
-    /// Holds its name, if it has one, until all its descendants are gone.
+    /// Reserves the child's peer name, if it has one, until all its descendants have exited.
     _name: Option<NameLease>,
 }
 
@@ -41,12 +43,12 @@ pub(super) struct Supervisor {
     pub(super) socket: OriginSocket,
     /// Readable when a child has ended.
     signals: SignalFd,
-    /// The nice value of its children.
+    /// The nice value that the keeper gives to its children.
     nice: i32,
     search: Search,
     children: HashMap<ProcessTag, Child>,
     tags: HashMap<u32, ProcessTag>,
-    /// The guards that clean up at the end of the keeper. Their processes do not count as orphans.
+    /// The tags of the guards that clean up while the keeper exits. Their descendants are not killed as orphans.
     spared: HashSet<ProcessTag>,
     inherited: Orphans,
 }
@@ -65,7 +67,7 @@ impl Supervisor {
         }
     }
 
-    /// The descriptors to poll: for requests of the origin, and for the end of a child.
+    /// Returns the descriptors to poll: one for requests from the origin, and one for child exits.
     pub(super) fn awaited(&self) -> (PollFd<'_>, PollFd<'_>) {
         (self.socket.awaited(), PollFd::new(&self.signals, PollFlags::IN))
     }
@@ -99,7 +101,7 @@ impl Supervisor {
     /// The pid of a child that is not reaped yet.
     fn running(&self, tag: ProcessTag) -> Option<u32> {
         let child = self.children.get(&tag)?;
-        // Another process may have its pid by now.
+        // Check that the pid still maps to this tag, because a reaped child's pid may have been reused.
         (self.tags.get(&child.pid) == Some(&tag)).then_some(child.pid)
     }
 
@@ -116,13 +118,13 @@ impl Supervisor {
         }
     }
 
-    /// Signals the process `pid` below a child, or the child itself if there is no such process.
+    /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
     pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, which: Signal) {
         let Some(child) = self.running(tag) else { return };
-        // A prefix such as `strace` may stay between the keeper and a node.
+        // The node may be a descendant of the child, if a wrapper command such as `strace` started it.
         let below = if pid == child { None } else { self.below(tag).into_iter().find(|found| found.seen.pid == pid) };
         match below {
-            // Fails if it has ended.
+            // Signalling fails if the process has already exited.
             Some(found) => drop(found.seen.signal(which)),
             None => signal(child, which),
         }
@@ -132,7 +134,8 @@ impl Supervisor {
     /// before the next call.
     pub(super) fn poll_children(&mut self) -> io::Result<Duration> {
         self.socket.flush()?;
-        // Empties the descriptor; `waitid` reports which child has ended. Fails if the descriptor is empty already.
+        // Drain the signal descriptor and ignore its content, since `waitid` reports which child has exited. The read
+        // fails if no signal is pending.
         let _ = rustix::io::read(&self.signals, &mut [0; 128]);
         let mut more = true;
         for _ in 0..AT_ONCE {
@@ -162,11 +165,11 @@ impl Supervisor {
     }
 
     fn exited(&mut self, tag: ProcessTag, pid: u32, exit: Exit) -> io::Result<()> {
-        // After an exit with a status, descendants get time to notice it and to exit, too.
+        // If the child exited by itself rather than by a signal, give its descendants time to notice and exit too.
         let grace = if matches!(exit, Exit::Status(_)) { LEAVE } else { Duration::ZERO };
         let alone = self.inherited_from(Some(tag)).is_empty();
         if alone {
-            // Until the child is reaped, the number of its group is not reused.
+            // Kill the process group before reaping the child, because until then the group id cannot be reused.
             kill_group(pid);
             self.reap(pid);
             self.children.remove(&tag);
@@ -178,7 +181,8 @@ impl Supervisor {
             child.ending = Some((SubtreeKill::new(Some(pid)), Deadline::after(grace)));
         }
         if grace.is_zero() {
-            // First, since it reads the command lines: a killed process has none.
+            // Run a step before killing the group, because the step records command lines, and a killed process has no
+            // command line.
             self.step(tag);
             kill_group(pid);
         }
@@ -186,7 +190,7 @@ impl Supervisor {
         self.socket.send(&event(tag, ProcessEvent::Exited(exit)))
     }
 
-    /// Continues to end a child's descendants. Returns whether none is left.
+    /// Performs one step of killing a child's descendants. Returns true if no descendants remain.
     fn step(&mut self, tag: ProcessTag) -> bool {
         let Some(child) = self.children.get_mut(&tag) else { return true };
         let Some((mut ending, begins)) = child.ending.take() else { return true };
@@ -213,7 +217,8 @@ impl Supervisor {
         }
         let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else { return Ok(()) };
         for pid in ending.pids().filter(|pid| !self.tags.contains_key(pid)).collect::<Vec<_>>() {
-            // Orphans are children of this process by now; others have a parent that reaps them.
+            // Reap the descendants that were orphaned and are now the keeper's children. Other descendants are reaped
+            // by their own parents.
             self.reap(pid);
         }
         self.is_gone(tag, ending.leaked())
@@ -223,8 +228,8 @@ impl Supervisor {
         self.inherited.untrack(tag);
         self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
-            // Kills orphans without a known tag, which descend from some child. Takes only one step: a process that
-            // cannot be killed must not block the keeper.
+            // No children remain, so kill the orphans whose tag is unknown: they descend from some former child. Run
+            // only one step, so that an unkillable process cannot block the keeper.
             SubtreeKill::new(None).step(|| {
                 self.stop_groups(None);
                 self.find(|supervisor| supervisor.inherited_from(None))
@@ -233,11 +238,11 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Stops the process groups of the orphans with `tag`, or of all orphans.
+    /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is `None`.
     ///
-    /// Processes may fork and exit faster than the keeper can list them. The keeper inherits each of them. Until it
-    /// reaps an ended one, the number of its group is not reused, so SIGSTOP for the group stops the process that still
-    /// runs.
+    /// A chain of processes may fork and exit faster than the keeper can list them, but the keeper adopts each of them.
+    /// An exited process keeps its group id reserved until it is reaped, so stopping that group also stops the process
+    /// that is currently running.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
@@ -249,7 +254,7 @@ impl Supervisor {
             let Some(group) = group.filter(|group| !known.contains(group)) else { continue };
             if tag.is_none() || self.inherited.tag(pid) == tag {
                 known.insert(group);
-                // The group may be empty, or belong to another user.
+                // Ignore errors: the group may be empty, or belong to another user.
                 let _ = rustix::process::kill_process_group(group, Signal::STOP);
             }
         }
@@ -264,16 +269,16 @@ impl Supervisor {
         orphans
     }
 
-    /// The orphans with `tag`, or all orphans.
+    /// Returns the running orphans with `tag`, or all running orphans if `tag` is `None`.
     fn inherited_from(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
         for _ in 0..AT_ONCE {
             let mut from = self.orphans();
             let all = from.len();
-            // Reaps first, since it is cheap: a process that keeps forking leaves many ended ones here.
+            // Reap exited orphans first, which is cheap. A process that keeps forking leaves many of them.
             from.retain(|pid| !self.reap(*pid));
             let ended = from.len() < all;
             from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
-            // An orphan that ended since it was listed may have left new ones.
+            // If an orphan exited after it was listed, it may have left new orphans, so repeat an empty search.
             if !from.is_empty() || !ended {
                 return from;
             }
@@ -292,7 +297,7 @@ impl Supervisor {
         for _ in 0..AT_ONCE {
             let roots = roots(self);
             let found = self.search.below(&Roots::Pids(roots.clone()));
-            // An orphan that ended since it was listed may have left new ones.
+            // If an orphan exited after it was listed, it may have left new orphans, so repeat an empty search.
             let mut ended = false;
             for pid in roots {
                 ended |= !self.tags.contains_key(&pid) && self.reap(pid);
@@ -306,7 +311,7 @@ impl Supervisor {
 
     /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
     pub(super) fn end_all(&mut self) {
-        // Without its tag, a child counts as an orphan.
+        // Forget the tags of all children except guards, so that those children are killed as orphans.
         self.tags.retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
         if !self.tags.is_empty() {
             self.spared = self.tags.values().copied().collect();
@@ -331,13 +336,13 @@ impl Supervisor {
         while !self.tags.is_empty() && !deadline.left().is_zero() {
             match os::next_ended() {
                 Some((pid, _)) => drop(self.reap(pid)),
-                // An error only shortens the pause.
+                // Sleep before the next check. An error only shortens the sleep.
                 None => drop(poll(&mut [], Timespec::try_from(LOOK_AGAIN).ok().as_ref())),
             }
         }
     }
 
-    /// Reaps a child if it has ended. Returns whether it had.
+    /// Reaps a child if it has exited. Returns whether it was reaped.
     fn reap(&mut self, pid: u32) -> bool {
         let Ok(id) = tree::pid(pid) else { return false };
         // Fails for a process that is not a child of this one.
@@ -361,10 +366,10 @@ fn kill_group(leader: u32) {
     }
 }
 
-/// Signals a child that is not reaped, so its pid is not reused.
+/// Signals a child. The child must not have been reaped yet, which guarantees that its pid has not been reused.
 fn signal(pid: u32, signal: Signal) {
     if let Ok(pid) = tree::pid(pid) {
-        // Fails for another user's process; the wait for its end then times out.
+        // This fails for another user's process. The wait for that process to exit then times out.
         let _ = rustix::process::kill_process(pid, signal);
     }
 }

@@ -1,5 +1,5 @@
-//! The command line of an Erlang node. [`request`] builds the part that the options determine, once. [`Start`] adds the
-//! facts of each start.
+//! Builds the command line of an Erlang node. [`request`] runs once and builds the part that depends only on the
+//! options. [`Start`] adds the values that differ for each start.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -21,8 +21,9 @@ use shell::quoted;
 pub(crate) use start::{Cluster, Name, Origin, Start, interface_config};
 pub(crate) use variables::variable;
 
-/// Few schedulers, since many nodes share the machine of a test. Dirty schedulers that spin double the time of a boot on a
-/// busy machine. The last flag keeps `~/.erlang` out of the test.
+/// The default flags of `erl`. They start few schedulers, because many nodes share the test machine. They turn off busy
+/// waiting in dirty schedulers, which doubles the boot time on a loaded machine. The last flag stops the node from
+/// loading `~/.erlang`.
 const DEFAULTS: [[&str; 2]; 7] = [
     ["+S", "1:1"],
     ["+SDcpu", "1:1"],
@@ -33,14 +34,14 @@ const DEFAULTS: [[&str; 2]; 7] = [
     ["-boot", "no_dot_erlang"],
 ];
 
-/// The process to spawn, without the facts of a [`Start`].
+/// Builds the base spawn request, without the per-start values that a [`Start`] adds.
 pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
     let command = verify(erlang, options).and_then(|()| command(erlang, options));
     let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
     let program = program_of(&command, options);
     let mut args = command.args;
     if !options.args.is_empty() {
-        // `init:get_plain_arguments()` returns what follows.
+        // The node can read the arguments after `-extra` with `init:get_plain_arguments()`.
         args.push("-extra".into());
         args.extend(options.args.iter().cloned());
     }
@@ -50,10 +51,10 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     let (mut env, current_dir) = (options.env.clone(), options.current_dir.clone());
     if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
         if options.post_process_args.is_none() {
-            // `ssh` joins its arguments for a shell.
+            // Quote the arguments, because `ssh` joins them into one command for the remote shell.
             args[ssh.args.len()..].iter_mut().for_each(|arg| *arg = quoted(arg));
         }
-        // A connection that others share would end with this peer.
+        // Do not let other `ssh` sessions share this connection, because it closes when this peer exits.
         args.insert(0, "-oControlMaster=no".into());
         env.extend(proxy_shell::variables());
     }
@@ -61,7 +62,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     Ok(SpawnRequest { program, arg0: None, args, env, current_dir, output, intercept: None, namespaces: Vec::new() })
 }
 
-/// The program such as `ssh` that starts the node on another machine.
+/// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a local node.
 pub(crate) fn launcher(options: &StartOptions) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
@@ -96,12 +97,13 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
     faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
 }
 
-/// The program, and its arguments before those of the option `args`. Of two emulator flags, the later one counts.
+/// Builds the program and the arguments that precede the option `args`. If an emulator flag appears twice, the later
+/// value wins.
 fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
     let release = release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
     if options.connection != Connection::StandardIo {
-        // Without it, newer releases read and print on their own standard I/O.
+        // Without this flag, newer OTP releases read from and print to their own standard I/O.
         args.push("-peer_detached".into());
     }
     args.extend(release.iter().flat_map(Release::boot_flags));
@@ -112,11 +114,11 @@ fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
     }
     args.extend(erlang.flags.iter().cloned());
     if let Some(exec) = &options.exec {
-        // No defaults: a script or an image may have flags of its own.
+        // Add no default flags with `exec`, because a script or a container image may set its own flags.
         return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
     }
     let given = given_flags(&args, &options.env);
-    // `+S4` is `+S 4`, and `+SP` sets the same number as a percentage.
+    // Normalize the flag names: `+S4` means `+S 4`, and `+SP` sets the same value as a percentage.
     let is_given =
         |name| given.iter().any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name));
     let defaults = DEFAULTS.into_iter().filter(|[name, _]| !is_given(name)).flatten().map(OsString::from);
@@ -139,7 +141,8 @@ pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<
     Ok(Some(release))
 }
 
-/// The flags that `erl` finds in its arguments and variables. It reports invalid ones itself.
+/// Returns the flags that `erl` will read from its arguments and environment variables. Invalid flags are left for
+/// `erl` to report.
 pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
     let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
     for name in flags::VARIABLES {

@@ -22,20 +22,20 @@ use crate::protocol::wire::relay::{PROBE, RELAY};
 /// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
 const SSH_CONNECT: Duration = Duration::from_secs(5);
 
-/// What the relay's host prints if it needs a file, before it reads that from standard input.
+/// The start of the line that a host prints to request a file. The host then reads the file from standard input.
 pub(crate) const NEEDS: &str = "peer needs a file for ";
-/// The beginning of the line in which a guard reports a failed removal.
+/// The start of the line that a guard prints when it fails to remove its host.
 pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
 
-/// The executable that runs on the host: this one.
+/// Identifies the current executable, which runs on the host as the relay.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Executable<'a> {
-    /// The folder of its copy for containers. Empty for other hosts.
+    /// The folder with the executable's portable copy, for containers. Empty for other hosts.
     pub(crate) folder: &'a Path,
     pub(crate) build: u128,
 }
 
-/// Refuses arguments of the user that cannot be honoured.
+/// Rejects the user's launcher arguments if they cannot be honoured.
 pub(super) fn check(host: &Host) -> Result<(), String> {
     match host.launcher {
         Launcher::Container(..) => container::check(host),
@@ -44,17 +44,17 @@ pub(super) fn check(host: &Host) -> Result<(), String> {
     }
 }
 
-/// Whether the arguments of the user choose the working directory on the host.
+/// Whether the working directory on the host is chosen by the launcher or by the user's arguments for it.
 pub(crate) fn sets_directory(host: &Host) -> bool {
     match host.launcher {
         Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
-        // Without `--chdir`, Slurm enters the directory of the origin itself.
+        // Even without `--chdir`, Slurm changes to the origin's working directory by itself.
         Launcher::Srun => true,
         _ => false,
     }
 }
 
-/// Whether the arguments of the user set this variable on the host.
+/// Whether the user's launcher arguments set this environment variable on the host.
 pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
     let set = match host.launcher {
         Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
@@ -66,9 +66,10 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
     set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
 }
 
-/// The process to spawn here, which starts the relay there. If the launcher makes a host, it is for `peer` alone.
+/// Builds the request for the local launcher process that starts the relay on `host`. If the launcher creates a host,
+/// such as a container, only `peer` uses that host.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
-    // No other host has this name. It is also that in the network.
+    // A unique name for a newly created host. It also serves as the host name on the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
     let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
     let guard = |script: &str| {
@@ -76,7 +77,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         words(&["sh", "-c", &script, "sh", &std::process::id().to_string(), &name])
     };
     let (script, given) = (script(executable), host.args.clone());
-    // A launcher may pass its environment on, and this is the address of this machine.
+    // Remove the variable with this machine's IP address, because a launcher may pass its environment on to the host.
     let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
     let parts = match &host.launcher {
         Launcher::Here | Launcher::Placed => unreachable!("`place` has removed this host from the options"),
@@ -84,7 +85,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             env.extend(proxy_shell::variables());
             let timeout = if host.chosen_timeout().is_some() { 0 } else { SSH_CONNECT.as_secs() };
             let shell = words(&["sh", "-c", include_str!("host/ssh.sh"), "sh"]);
-            // The login shell reads the command.
+            // The remote login shell parses the command, so the script is quoted and passed to `sh`.
             vec![
                 shell,
                 vec![destination.clone()],

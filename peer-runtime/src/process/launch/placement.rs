@@ -1,4 +1,5 @@
-//! Where peers run if their options do not say it: `PEER_PLACEMENT` places them on other hosts, in turn.
+//! Chooses the host for peers whose options do not specify one. `PEER_PLACEMENT` distributes such peers round-robin
+//! over other hosts.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,10 +13,10 @@ use crate::api::options::{Host, Launcher, StartOptions, hosts};
 use crate::diag::error::Error;
 use crate::util::setting;
 
-/// The variable with the hosts, such as `ssh:db1,db2`.
+/// The environment variable that lists the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
 
-/// The variable with arguments for the launchers of those hosts, quoted as in a shell.
+/// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as in a shell.
 const ARGS: &str = "PEER_PLACEMENT_ARGS";
 
 static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
@@ -25,7 +26,8 @@ static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
     Ok(hosts.into_iter().map(|host| host.args(args.iter().flatten())).collect())
 });
 
-/// Replaces `srun` with one host for each machine of the allocation. Slurm would run most job steps on the first one.
+/// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most job steps on the
+/// first machine.
 fn spread(hosts: Vec<Host>) -> Vec<Host> {
     let machines = std::env::var("SLURM_JOB_NUM_NODES").ok().and_then(|number| number.parse::<u16>().ok());
     let mut all = Vec::new();
@@ -42,12 +44,13 @@ fn spread(hosts: Vec<Host>) -> Vec<Host> {
     all
 }
 
-/// Why the variable is invalid, if it is.
+/// Returns the reason why the placement variables are invalid, or `None` if they are valid.
 pub(crate) fn problem() -> Option<&'static str> {
     HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
-/// How many machines share the nodes: each host behind `ssh`, and one for all other hosts together.
+/// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
+/// hosts together count as one.
 pub(crate) fn machines() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
     let hosts = HOSTS.as_deref().unwrap_or_default();
@@ -60,17 +63,17 @@ pub(crate) fn machines() -> u32 {
     (behind_ssh + others).max(1)
 }
 
-/// Whether the variable names this host.
+/// Whether `PEER_PLACEMENT` lists this host.
 pub(crate) fn is_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
 }
 
-/// Whether the variable may have chosen this host, whatever arguments the test has added.
+/// Whether this host may have come from `PEER_PLACEMENT`, ignoring any arguments that the test has added.
 pub(crate) fn may_be_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }
 
-/// Sets the host of a peer. Programs, and nodes that need this machine, stay here.
+/// Chooses the host of a peer. By default, programs and nodes that depend on this machine stay on this machine.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     let hosts =
@@ -85,7 +88,8 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         || options.connection.is_distribution();
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
     if moves && !hosts.is_empty() {
-        // Under nextest, each test is a process. They must not all begin with the same host.
+        // Start at a random host. Under nextest each test is a separate process, and they would otherwise all begin
+        // with the same host.
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
         let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));

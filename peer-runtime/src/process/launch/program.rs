@@ -1,4 +1,4 @@
-//! Where the program of a peer is.
+//! Resolves the path of a peer's program.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,9 @@
-//! Keeps the `ssh` of a jump host from offering its connection to others: that connection ends with this process.
+//! Prevents the `ssh` process for a jump host from sharing its connection with other sessions, because that connection
+//! closes when this process exits.
 //!
-//! Options of the command line do not reach that `ssh`. But `ssh` starts it by `$SHELL -c`, for `ProxyJump` and for
-//! `ProxyCommand`. So this executable takes the place of the shell, adds the option, and executes the user's shell.
+//! Command-line options of the outer `ssh` do not reach that inner `ssh`. However, for `ProxyJump` and `ProxyCommand`
+//! the outer `ssh` starts it with `$SHELL -c`. So this executable poses as the shell, adds `ControlMaster=no`, and then
+//! executes the user's real shell.
 
 use std::env;
 use std::ffi::OsString;
@@ -13,12 +15,12 @@ use crate::os::{self, loader, processes};
 use crate::process::client;
 
 const SHELL: &str = "SHELL";
-/// Holds the user's value of that variable.
+/// The environment variable that preserves the user's original `SHELL`.
 const USER_SHELL: &str = "PEER_SSH_SHELL";
 
-/// The variables for `ssh`.
+/// Returns the environment variables that make `ssh` use this executable as its shell.
 pub(super) fn variables() -> Vec<(OsString, EnvValue)> {
-    // A portable copy does not start without its library path.
+    // A portable copy cannot act as the shell, because it does not start without its library path.
     if loader::variable().is_some() {
         return Vec::new();
     }
@@ -27,7 +29,7 @@ pub(super) fn variables() -> Vec<(OsString, EnvValue)> {
     vec![(SHELL.into(), EnvValue::Set(own.into())), (USER_SHELL.into(), EnvValue::Set(shell))]
 }
 
-/// Executes the user's shell, if this process was started in its place.
+/// If `ssh` started this process as its shell, executes the user's real shell instead.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
     if let Err(error) = become_shell_if_asked(args) {
         // Fails if standard error is closed.
@@ -45,7 +47,7 @@ fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
         && let Some((program, rest)) = command.to_str().and_then(|it| it.strip_prefix("exec ")?.split_once([' ', '\t']))
         && Path::new(program).ends_with("ssh")
     {
-        // The variables stay for the next jump host.
+        // Leave the shell variables set, so that the next jump host is handled in the same way.
         let command = format!("exec {program} -o ControlMaster=no {rest}");
         return Err(client::replace(&shell, &[flag.clone(), command.into()], &[]));
     }

@@ -1,4 +1,4 @@
-//! What the stops of a traced process say about its crash.
+//! Collects evidence of a crash from the `ptrace` stops of a traced process.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt;
@@ -10,24 +10,26 @@ use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::os::{self, Stop, StopCause, ThreadStatus};
 use crate::stacks::{self, Handler, InHandler, Sample};
 
-/// A fault this close to the stack pointer has hit the guard of the stack.
+/// A fault within this many bytes of the stack pointer counts as a stack overflow, since it has hit the stack's guard
+/// region.
 const GUARD: u64 = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Observed {
-    /// Whether nothing can keep the process from ending abnormally.
+    /// Whether the process is now certain to exit abnormally.
     pub(super) is_fatal: bool,
-    /// Where that began.
+    /// The stack at the point where the fatal crash began.
     pub(super) site: Option<Site>,
-    /// The latest crash signal that each thread has passed to a handler. Some runtimes handle faults and go on.
+    /// The latest crash signal that was delivered to a handler, keyed by thread id. Such a signal need not be fatal,
+    /// since some runtimes handle faults and continue.
     pub(super) handled: BTreeMap<u32, Delivery>,
-    /// How many there have been in all.
+    /// The total number of crash signals that were delivered to handlers.
     pub(super) deliveries: u64,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Delivery {
-    /// How many deliveries there were before.
+    /// The sequence number of this delivery, starting at 0.
     pub(super) number: u64,
     signal: i32,
     registers: FrameRegisters,
@@ -56,11 +58,12 @@ impl Observed {
 
     fn at_signal(&mut self, stop: &Stop, signal: i32) {
         let (Some((registers, _)), Some(status)) = (stop.registers(), ThreadStatus::read(stop.tid)) else { return };
-        // A handler that raises its signal again and returns gets it at the same place, without the address.
+        // If a handler re-raises its signal and returns, the signal arrives with the same registers but without the
+        // fault address. Reuse the address from the earlier delivery.
         let earlier = self.handled.get(&stop.tid).filter(|earlier| earlier.registers == registers);
         let fault_address = stop.fault_address().or_else(|| earlier?.fault_address);
         if status.catches_any(&[signal]) {
-            // The handler leaves the frames of the interrupted code as they are, so they can be copied later.
+            // A handler does not modify the stack frames of the interrupted code, so copying them can wait until later.
             self.handled.insert(stop.tid, Delivery { number: self.deliveries, signal, registers, fault_address });
             self.deliveries += 1;
         } else if !status.ignores(signal) && !std::mem::replace(&mut self.is_fatal, true) {
@@ -72,14 +75,15 @@ impl Observed {
     fn at_exit(&mut self, stop: &Stop) {
         let Some(status) = stop.exit_status().filter(|status| !status.success()) else { return };
         let Some((registers, has_called_exit)) = stop.registers() else { return };
-        // A seccomp filter can end a single thread with SIGSYS.
+        // SIGSYS need not be fatal to the process, because a seccomp filter can kill a single thread with it.
         self.is_fatal |= has_called_exit || status.signal().is_some_and(|signal| signal != Signal::SYS.as_raw());
         if has_called_exit && self.site.is_none() {
             let of_exit =
                 || Site::at(stop.tid, registers, None).filter(|_| status.code().is_some_and(os::has_exit_site));
             self.site = self.site_of_handler(stop.tid, registers).or_else(of_exit);
         } else if self.deliveries == 1 && self.handled.contains_key(&stop.tid) {
-            // The only handler that has ever run may have had another thread end the process.
+            // This thread ran the only crash handler so far, and that handler may have asked another thread to end the
+            // process. Prefer the handler's crash site, unless a fault site is already known.
             let is_explained = self.site.as_ref().is_some_and(|site| site.is_fault);
             if let Some(site) = (!is_explained).then(|| self.site_of_handler(stop.tid, registers)).flatten() {
                 self.site = Some(site);
@@ -87,7 +91,8 @@ impl Observed {
         }
     }
 
-    /// A handler ends the process with `abort`, `_exit` or `raise`. The place of its signal is that of the crash.
+    /// If the thread is inside a crash handler, returns the site where the signal occurred. That is the real crash
+    /// site, although the handler itself ends the process with `abort`, `_exit` or `raise`.
     fn site_of_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Site> {
         match stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place), true) {
             InHandler::Yes(handler) => Site::of(&handler),
@@ -103,19 +108,20 @@ impl Delivery {
 }
 
 impl Site {
-    /// Where the signal of a running handler has interrupted its thread.
+    /// Captures the site at which the signal interrupted the thread that now runs `handler`.
     pub(super) fn of(handler: &Handler) -> Option<Self> {
         Self::at(handler.tid, handler.frame.registers, handler.frame.fault_address)
     }
 
     fn at(tid: u32, registers: FrameRegisters, fault_address: Option<u64>) -> Option<Self> {
-        // By the thread's id: the main thread may have ended, and then shows no memory.
+        // Read memory through the thread id instead of the pid. If the main thread has exited, the pid gives no access
+        // to the memory.
         let sample = stacks::of_crash(tid, CrashNotice { registers })?;
         let is_overflow = fault_address.is_some_and(|address| address.abs_diff(registers[1]) < GUARD);
         Some(Self { sample, is_fault: fault_address.is_some(), is_overflow })
     }
 
-    /// Names the frames, which is slow.
+    /// Builds the crash report. This symbolizes the stack frames, which is slow.
     pub(super) fn report(&self) -> CrashReport {
         CrashReport { is_overflow: self.is_overflow, ..stacks::describe(&self.sample) }
     }

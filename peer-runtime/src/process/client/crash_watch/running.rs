@@ -1,4 +1,5 @@
-//! Follows a running handler from one look to the next, to tell a crash from a process that handles one fault after another.
+//! Tracks a running signal handler across successive checks, to distinguish a crash from a process that routinely
+//! handles faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,44 +11,47 @@ use crate::os::{Stop, StopCause, ThreadStatus};
 use crate::stacks::Handler;
 use crate::util::timeouts::LOOK_AT_CRASH;
 
-/// For how long the return of a handler shows that the process handles faults and goes on.
+/// After a handler has returned, the process is assumed for this long to handle faults routinely.
 const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
-/// During that time: how long a handler must run to count as that of a crash.
+/// In a process that handles faults routinely, a handler must run this long before it counts as a crash.
 const ROUTINE: Duration = Duration::from_secs(1);
 
-/// How often a fault must recur with the same frame to show that. A crash reporter may return once, so that the fault reaches
-/// the handler that was installed before it.
+/// How many times a fault must recur with the same stack frame before it counts as routine. Once is not enough, because
+/// a crash reporter may return once to pass the fault on to the previously installed handler.
 const RECURRENCES: u64 = 2;
 
-/// What the looks for a running handler have found.
+/// The results of the checks for a running crash handler so far.
 #[derive(Default)]
 pub(super) struct Looks {
     pub(super) running: Option<Running>,
-    /// When a handler was last seen that has returned since.
+    /// When the most recent handler that has since returned was last seen running.
     returned: Option<Instant>,
 }
 
-/// A handler that a look has found running.
+/// A signal handler that a check has found running.
 pub(super) struct Running {
     pub(super) handler: Handler,
-    /// The number of its signal among those that the tracer has seen. Two faults can have the same frame.
+    /// The sequence number of the handler's signal, as counted by the tracer. It tells apart two faults that have the
+    /// same stack frame.
     delivery: Option<u64>,
-    /// Takes the place of that number in an untraced process.
+    /// Detects repeated faults in an untraced process, where `delivery` is not available.
     recurrence: Option<Recurrence>,
-    /// Copied at once, since a handler that never ends is killed.
+    /// The crash site. It is captured immediately, because the process is killed if the handler never returns.
     pub(super) site: Option<Site>,
     first_seen: Instant,
     pub(super) last_seen: Instant,
 }
 
-/// Traces the thread of a handler and counts its equal faults. Each proves that the handler has returned.
+/// Traces the thread that runs a handler, and counts repeats of the same fault. Each repeat proves that the handler has
+/// returned.
 struct Recurrence {
     count: Arc<AtomicU64>,
     _tracer: Option<Arc<Tracer>>,
 }
 
 impl Looks {
-    /// Returns the signal of the handler, unless the process is known to handle one fault after another.
+    /// Records the result of a check. Returns the signal of the running handler, or `None` if there is no handler or
+    /// the process handles faults routinely.
     pub(super) fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {
         let has_returned = |last: &mut Running| {
             found.as_ref() != Some(&last.handler)
@@ -73,8 +77,8 @@ impl Looks {
         (!is_routine).then_some(running.handler.signal)
     }
 
-    /// Begins to trace the thread of a handler that has run for a while. Not at once, since the crash dumper of a server
-    /// may need to trace it.
+    /// Starts tracing the handler's thread once the handler has run for a while. Tracing does not start immediately,
+    /// because a server's own crash dumper may need to trace that thread.
     pub(super) fn watch_for_recurrence(&mut self, pid: u32) {
         if let Some(running) = self.running.as_mut().filter(|running| running.first_seen.elapsed() > ROUTINE) {
             running.recurrence.get_or_insert_with(|| Recurrence::watch(pid, running.handler.clone()));
@@ -89,7 +93,8 @@ impl Recurrence {
         let observe = move |stop: &Stop| {
             let is_same = (stop.tid, stop.cause) == (tid, StopCause::Signal(handler.signal))
                 && stop.registers().is_some_and(|(registers, _)| registers == handler.frame.registers)
-                // A handler that has removed itself returns to a fatal signal.
+                // Count the fault only if a handler is still installed. If the handler has removed itself, the repeated
+                // signal is fatal.
                 && ThreadStatus::read(tid).is_some_and(|status| status.catches_any(&[handler.signal]));
             seen.fetch_add(is_same.into(), Ordering::Release) + u64::from(is_same) < RECURRENCES
         };

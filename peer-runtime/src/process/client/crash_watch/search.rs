@@ -10,32 +10,33 @@ use crate::protocol::wire::keeper::Look;
 use crate::stacks::{self, InHandler};
 use crate::util::timeouts::{Deadline, STOP_POLL};
 
-/// How long a suspect thread may take to stop or to wait. The I/O thread waits meanwhile.
+/// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.
 const HALTED: Duration = Duration::from_millis(200);
 
 pub(super) struct Search {
     pub(super) pid: u32,
-    /// The crash signals that a tracer has seen go to handlers, by thread.
+    /// The crash signals that a tracer saw being delivered to handlers, keyed by thread id.
     pub(super) handled: BTreeMap<u32, Delivery>,
-    /// Whether there have been no others.
+    /// Whether `handled` is complete, because the tracer has missed no signal.
     pub(super) is_complete: bool,
-    /// The thread in which the last search has found a handler.
+    /// The thread in which the previous search found a handler.
     pub(super) last: Option<u32>,
     pub(super) may_trace: bool,
     pub(super) look: Look,
 }
 
 impl Search {
-    /// Reads the stacks of waiting threads from outside. Stops a thread only if it is suspect and that tells too little.
-    /// The result is `Unknown` if a thread that is known to have entered a handler could not be examined, or if a suspect
-    /// thread got no processor in time to stop.
+    /// Runs the search. It reads the stacks of blocked threads from outside, and stops a thread only if the thread is
+    /// suspect and reading it was inconclusive. Returns `Unknown` if a thread that is known to have entered a handler
+    /// could not be examined, or if a suspect thread was not scheduled in time to stop.
     pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
             false => Inspected(self.pid).threads().collect(),
         };
         tids.sort_by_key(|tid| Some(*tid) != self.last);
-        // With `SA_NODEFER` a running handler blocks nothing, and with `SA_RESETHAND` it is no longer installed.
+        // Check both installed handlers and blocked signals. A running handler blocks no signal with `SA_NODEFER`, and
+        // is no longer installed with `SA_RESETHAND`.
         let Some(status) = ThreadStatus::read(self.pid) else { return InHandler::No };
         let has_handlers = status.catches_any(&CRASH_SIGNALS);
         let is_suspect = |tid: u32| {
@@ -49,9 +50,11 @@ impl Search {
                 Some(InHandler::Yes(handler)) if unclear.first().is_none_or(|first| Some(*first) != self.last) => {
                     return InHandler::Yes(handler);
                 }
-                // The last thread is stopped for a second look, since it may have woken up while its stack was read.
+                // Trust a negative result, except for the thread that ran the handler last time. That thread is stopped
+                // and checked again, because it may have woken up while its stack was read.
                 Some(InHandler::No) if self.last != Some(tid) || !self.may_trace => {}
-                // A handler with `SA_NODEFER` that computes, such as that of Redis, shows no sign from outside.
+                // A gentle check skips running threads that are not suspect. It therefore misses a busy `SA_NODEFER`
+                // handler, such as Redis's, which is invisible from outside.
                 None if self.look == Look::Gentle && !is_suspect(tid) => {}
                 _ => unclear.push(tid),
             }
@@ -64,19 +67,23 @@ impl Search {
             unclear.retain(|other| other != tid);
         }
         let has_entered = |tid: &u32| self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid);
-        // Without tracing, a thread that computes can never be examined. Then its signal mask has to decide.
+        // Without tracing, a running thread cannot be examined, so use its signal mask to decide whether it is in a
+        // handler.
         let may_be_inside = |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
         let is_missed =
             unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
-        // A thread that waits for a disk has been read from outside, and may wait for as long as the test holds its sync.
+        // Ignore a thread that did not stop because it is waiting for a disk. Its stack was already read from outside,
+        // and it may stay blocked for as long as the test holds its sync.
         let is_starved = |tid: &u32| ThreadStatus::read(*tid).is_some_and(|status| !status.is_uninterruptible());
         let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 
-    /// Without tracing, a thread can be examined only while it waits. One that seems to run a handler gets time to begin that.
+    /// Returns the registers of a thread if it is blocked. Without tracing, only blocked threads can be examined, so
+    /// this waits until `deadline` for a thread that seems to be in a handler to block.
     fn waiting_at(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
-        // A healthy thread blocks either none of these signals, or all.
+        // A healthy thread blocks either all crash signals or none. Blocking only some suggests that a handler is
+        // running.
         let is_singled_out = |status: ThreadStatus| {
             status.blocks_any(&CRASH_SIGNALS) && !CRASH_SIGNALS.iter().all(|signal| status.blocks_any(&[*signal]))
         };
@@ -86,7 +93,7 @@ impl Search {
                 return registers;
             }
             ThreadStatus::read(tid).map(is_singled_out).filter(|is_so| *is_so)?;
-            // No event reports that a thread of another process waits.
+            // Poll, because there is no notification when a thread of another process blocks.
             std::thread::park_timeout(STOP_POLL);
         }
     }

@@ -1,4 +1,4 @@
-//! Watches a process for a crash: with a tracer from its start, or by a look when asked.
+//! Watches a process for a crash, either by tracing it from its start or by checking it on demand.
 
 use std::fmt;
 use std::sync::Arc;
@@ -56,10 +56,12 @@ impl CrashWatch {
         self.observed.lock().is_fatal
     }
 
-    /// Whether a thread runs the handler of a crash signal. The result is `Suspect` if that could not be found out.
+    /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the check was
+    /// inconclusive.
     pub(crate) fn look_for_handler(&self, look: Look) -> Condition {
         if look == Look::Thorough {
-            // Any thread may be stopped at a signal that the tracer has not handled yet.
+            // Let the tracer catch up first, because a thread may be stopped at a signal that the tracer has not
+            // processed yet.
             self.catch_up();
         }
         let is_complete = self.tracer.as_ref().is_some_and(|tracer| !tracer.facts().has_gaps);
@@ -83,7 +85,7 @@ impl CrashWatch {
             InHandler::Unknown | InHandler::No => None,
         };
         if found.is_none() {
-            // A handler that has just returned may have left a fatal signal.
+            // Let the tracer catch up, because a handler that has just returned may have left a fatal signal pending.
             self.catch_up();
         }
         let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
@@ -98,7 +100,7 @@ impl CrashWatch {
         self.tracer.iter().for_each(|tracer| tracer.catch_up());
     }
 
-    /// Whether the handler may be a harmless one that cannot return only because the process is stopped.
+    /// Whether the handler might be harmless, and has failed to return only because the process is paused.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
         let is_stopped = self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
         is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
@@ -126,7 +128,7 @@ impl CrashWatch {
         Some(format!("the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"))
     }
 
-    /// Says where the process was, after it has ended for `reason`.
+    /// Returns the crash location of a process that has exited for `reason`, if it is known.
     pub(crate) async fn report(&self, reason: &Reason) -> Option<CrashReport> {
         let is_crash = match reason {
             Reason::Killed(signal) => os::CRASH_SIGNALS.contains(signal),
@@ -136,7 +138,7 @@ impl CrashWatch {
             self.looks.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
         let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
         let (found, report) = oneshot::channel();
-        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The wait may have ended.
+        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
         io_thread::within(Deadline::after(NAMES), report).await?.ok()
     }
 }

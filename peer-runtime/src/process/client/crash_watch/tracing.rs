@@ -8,18 +8,19 @@ use crate::process::client::request::SpawnRequest;
 use crate::util::setting;
 use crate::util::timeouts::debugged;
 
-/// How much the watch for a crash may use `ptrace`.
+/// When crash detection may use `ptrace` on a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tracing {
-    /// From the start of the process.
+    /// Trace the process continuously from its start.
     Lasting,
-    /// For a look at a thread that may be in a crash handler.
+    /// Trace only temporarily, to examine a thread that may be in a crash handler.
     OnSuspicion,
     Never,
 }
 
 impl Tracing {
-    /// Nodes of the origin's executable announce their crashes, unless a relay starts them.
+    /// Chooses the tracing mode for a new process. Nodes that run the origin's own executable report their crashes
+    /// themselves, so by default they are traced continuously only if a relay starts them.
     pub(crate) fn of(request: &SpawnRequest, is_relayed: bool) -> Self {
         let variable = |name: &str| match request.env.iter().rfind(|(key, _)| key == name) {
             Some((_, EnvValue::Set(value))) if !value.is_empty() => Some(value.to_string_lossy().into_owned()),
@@ -27,7 +28,7 @@ impl Tracing {
             None => setting::text(name),
         };
         let is_wanted = variable("PEER_TRACE").map(|value| !setting::is_off(&value));
-        // A thread has one tracer. A debugger needs to be it, and so does the leak check of a sanitizer.
+        // A thread can have only one tracer. Do not trace if a debugger, or a sanitizer's leak check, needs to attach.
         let is_debugged = debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
         if is_wanted == Some(false) || is_debugged {
             return Self::Never;
@@ -39,7 +40,7 @@ impl Tracing {
     }
 }
 
-/// Whether an executable has Rust code with names, and no sanitizer.
+/// Whether an executable contains Rust code and a symbol table, and was built without a sanitizer.
 #[cfg(stacks)]
 pub(super) fn is_traceable(program: &Path) -> bool {
     crate::os::elf::Elf::open(program).is_some_and(|elf| {

@@ -34,16 +34,16 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
 
-/// Variables of the origin that processes on other hosts get, too: their names begin with one of these.
+/// The origin's environment variables with these prefixes are passed on to processes on other hosts.
 const PASSED_ON: [&str; 2] = ["RUST_", "PEER_"];
 
-/// A process that was requested, or that runs.
+/// A process on the host that has been requested or is running.
 #[derive(Debug)]
 struct Entry {
     state: State,
-    /// The tasks that write its output to local pipes.
+    /// The tasks that write the process's output to local pipes.
     outputs: Vec<JoinHandle<()>>,
-    /// Ends the task that reads its input, when it is dropped.
+    /// Dropping this sender ends the task that forwards the process's input.
     _input: watch::Sender<bool>,
 }
 
@@ -60,13 +60,13 @@ pub(crate) struct HostConnection {
     launcher: LauncherProcess,
     address: HostAddress,
     hello: RelayHello,
-    /// Whether `finish` waits for the last words of the launcher.
+    /// Whether `finish` is waiting for the launcher's final output.
     is_finishing: AtomicBool,
     programs: Programs,
     files: Files,
     fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
     next: AtomicU64,
-    /// `None` once the connection is lost.
+    /// The processes on the host, keyed by number. `None` once the connection is lost.
     entries: Mutex<Option<HashMap<u64, Entry>>>,
 }
 
@@ -88,7 +88,7 @@ impl HostConnection {
             entries: Mutex::new(Some(HashMap::new())),
         });
         if connection.trunk.outbox.open(input).is_err() {
-            connection.trunk.close(); // The relay ends with its input.
+            connection.trunk.close(); // The relay exits when its input closes.
         }
         if !launch::sets_directory(host)
             && let Ok(directory) = std::env::current_dir()
@@ -99,7 +99,7 @@ impl HostConnection {
         Ok(connection)
     }
 
-    /// Handles what arrives until the connection is lost, and then ends everything there for this side.
+    /// Handles incoming messages until the connection is lost, and then reports all processes on the host as lost.
     async fn serve(self: Arc<Self>, output: Reader, mut stream: Stream) {
         let upkeep = self.trunk.begin_upkeep();
         let end = self.trunk.receive(&output, &mut stream, |message| self.handle(message)).await;
@@ -110,7 +110,7 @@ impl HostConnection {
         upkeep.abort();
         let ended = match end {
             TrunkEnd::Silent => None,
-            // A guard ends only after the removal of its host.
+            // The launcher of a per-peer host is a guard, which exits only after it has removed the host.
             TrunkEnd::Closed => self.launcher.ended_within(if self.host.is_per_peer() { LEAVE } else { KILLED }).await,
         };
         self.launcher.end();
@@ -145,7 +145,7 @@ impl HostConnection {
         self.entries.lock().is_none()
     }
 
-    /// The failure of a peer whose process could not be spawned there.
+    /// Builds the error for a peer whose process could not be spawned on this host.
     pub(crate) fn failure(&self, program: String, error: &io::Error) -> HostFailure {
         self.failed(HostProblem::Spawn { program, kind: error.kind(), error: error.to_string() })
     }
@@ -159,13 +159,13 @@ impl HostConnection {
         io::Error::new(io::ErrorKind::NotConnected, format!("the connection to host `{}` was lost", self.host))
     }
 
-    /// The directory of a node there, whose directory on this machine would be `here`.
+    /// Returns a node's directory on the host. `here` is the directory that the node would have on this machine.
     pub(crate) fn directory_for(&self, here: &Path) -> PathBuf {
         let of_scope = here.parent().and_then(Path::file_name).unwrap_or_default();
         Path::new(&self.hello.directory).join(of_scope).join(here.file_name().unwrap_or_default())
     }
 
-    /// Copies files into the directory of a node there, and overwrites none.
+    /// Copies files into a node's directory on the host. Existing files are never overwritten.
     pub(crate) async fn copy_files(&self, files: &[CopiedFile], directory: &Path) -> Result<Vec<Placed>, HostFailure> {
         let copied = self.try_copy_files(files, directory).await;
         copied.map_err(|error| self.failed(HostProblem::Copy { kind: error.kind(), error: error.to_string() }))
@@ -175,7 +175,7 @@ impl HostConnection {
         let mut transfer = self.files.begin(&self.trunk);
         for CopiedFile { from, to, adds } in files {
             let path = from.clone();
-            // Not on the I/O thread: it may be large.
+            // Read the file off the I/O thread, because it may be large.
             let read = tokio::task::spawn_blocking(move || Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)));
             let read = read.await.map_err(io::Error::other).and_then(|read: io::Result<_>| read);
             let (mode, content) = read.map_err(|error| files::with_path(from, &error))?;
@@ -185,7 +185,7 @@ impl HostConnection {
         transfer.finish().await
     }
 
-    /// Asks for the files in a directory there.
+    /// Requests the files in a directory on the host.
     pub(super) fn fetch(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
         let (number, (answer, files)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.fetches.lock().insert(number, answer);
@@ -193,8 +193,8 @@ impl HostConnection {
         files
     }
 
-    /// Removes the directory there of the test whose directory on this machine would be `here`, or keeps it. Returns its
-    /// path.
+    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is the test's
+    /// directory on this machine. Returns the path on the host.
     pub(super) fn clear(&self, here: &Path, keeps: bool) -> PathBuf {
         let directory = here.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
@@ -202,14 +202,16 @@ impl HostConnection {
         path
     }
 
-    /// Begins to end the relay, and everything below it. Returns the process that ends then.
+    /// Tells the relay to exit and to end all its descendants. Returns the pid of the local launcher, which exits with
+    /// the relay.
     pub(super) fn begin_to_finish(&self) -> u32 {
         self.trunk.control(ToRelay::End);
         self.trunk.outbox.finish();
         self.launcher.pid()
     }
 
-    /// Ends the relay, and everything below it. The error says why its container, pod or job is still there.
+    /// Shuts down the relay and all its descendants. Fails with the reason if the host's container, pod or job could
+    /// not be removed.
     pub(super) async fn finish(&self) -> Result<(), String> {
         self.is_finishing.store(true, Ordering::Release);
         self.begin_to_finish();
@@ -218,7 +220,8 @@ impl HostConnection {
         self.launcher.failed_removal().map_or(Ok(()), Err)
     }
 
-    /// Ends the relay as [`finish`](Self::finish) does. A failed removal is reported on standard error.
+    /// Shuts down the relay like [`finish`](Self::finish), but a failure to remove the host is printed on standard
+    /// error instead of being returned.
     pub(super) async fn abandon(&self) {
         self.begin_to_finish();
         self.launcher.ended_within(KILLED).await;
@@ -227,8 +230,9 @@ impl HostConnection {
         self.launcher.ended_within(GONE).await;
     }
 
-    /// Spawns a process there, with pipes to this process. Copies its program first, if cargo has built it here. `name` is
-    /// the name of a peer. `makes_dir` says that the directory of the process does not exist yet.
+    /// Spawns a process on the host, with pipes to this process. If cargo built the program on this machine, copies it
+    /// to the host first. `name` is the peer's name, if the process is a peer. `makes_dir` asks the relay to create the
+    /// working directory.
     pub(crate) async fn spawn(
         self: &Arc<Self>,
         mut request: SpawnRequest,
@@ -247,7 +251,7 @@ impl HostConnection {
         let frames = {
             let mut entries = self.entries.lock();
             let entries = entries.as_mut().ok_or_else(|| self.lost())?;
-            // Before the request, since the answer and output may arrive at once.
+            // Set up the output pipes before sending the request, because output may arrive together with the answer.
             let mut outputs = vec![self.trunk.fill(id(Pipe::Console), console_end)];
             let frames = frames.map(|(frames, end)| {
                 outputs.push(self.trunk.fill(id(Pipe::Frames), end));
@@ -260,17 +264,17 @@ impl HostConnection {
         self.trunk.control(ToRelay::Spawn { process: number, spawn });
         let process = tokio::select! {
             spawned = spawned => spawned.map_err(|_| self.lost())??,
-            // If the relay spawns the process later, it is killed.
+            // If the relay spawns the process after this time-out, the process is killed.
             () = Deadline::after(KEEPER_ANSWER).passed() => return Err(self.silent()),
         };
-        // The relay takes input from now on.
+        // Start forwarding input only now that the relay is ready to accept it.
         drop(self.trunk.drain(id(Pipe::Input), input, ending));
         Ok(Spawned { process, stdin, frames, console: Some(console) })
     }
 
     fn handle(self: &Arc<Self>, message: FromRelay) {
         match message {
-            // Sent once, and read by `greeting`.
+            // The relay sends its hello only once, and `greeting` has already read it.
             FromRelay::Hello(_) => {}
             FromRelay::Spawned { process: number, outcome: Ok(pid) } => {
                 let process = Arc::new(Process::new(number, pid, Arc::<Self>::clone(self)));
@@ -352,7 +356,7 @@ impl ProcessKeeper for HostConnection {
     }
 }
 
-/// Reports the end of a process when its last output is written.
+/// Reports the final event of a process, after all its output has been written to the local pipes.
 fn is_gone(process: Arc<Process>, outputs: Vec<JoinHandle<()>>, event: ProcessEvent) {
     io_thread::spawn(async move {
         for output in outputs {
@@ -368,7 +372,7 @@ fn far(to: &HostConnection, request: SpawnRequest, name: Option<&str>, makes_dir
         |name: &OsString| PASSED_ON.iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()));
     let own = std::env::vars_os().filter(|(name, _)| is_passed_on(name)).map(|(name, value)| (name, Some(value)));
     let own = own.filter(|(name, _)| !launch::sets_variable(&to.host, &name.to_string_lossy()));
-    // The nodes there start their own peers beside them.
+    // Remove `PEER_PLACEMENT`, so that nodes on the host start their own peers on that same host.
     let own = own.chain([(PLACEMENT.into(), None), (ip::VARIABLE.into(), Some(to.address.ip.to_string().into()))]);
     let asked = env.into_iter().map(|(name, value)| match value {
         EnvValue::Set(value) => (name, Some(value)),
@@ -379,7 +383,7 @@ fn far(to: &HostConnection, request: SpawnRequest, name: Option<&str>, makes_dir
         program: program.into(),
         arg0,
         args,
-        // The last value of a variable counts.
+        // If a variable appears twice, the last value wins.
         env: own.chain(asked).collect(),
         current_dir: current_dir.map(Into::into),
         makes_dir,

@@ -1,4 +1,4 @@
-//! The directory of a relay, which has those of the nodes on its host.
+//! A relay's temporary directory, which contains the directories of the nodes on its host.
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
@@ -17,25 +17,26 @@ use crate::resources;
 use crate::util::name;
 use crate::util::timeouts::Deadline;
 
-/// How often a relay marks its executable as used. `launch/host/start.sh` keeps a build ten times as long.
+/// How often a relay marks its cached executable as in use. `launch/host/start.sh` keeps an unused build for ten times
+/// this interval.
 const BUILD_TOUCHED: Duration = Duration::from_secs(60);
-/// How old the directory of a relay is before another one may remove it, if its relay no longer runs. Somebody may still
-/// look for the cause of a failure there.
+/// The age after which a relay may remove the directory of another relay that no longer runs. Until then, a user may
+/// still need the files to investigate a failure.
 const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The beginning of its name.
+/// The prefix of a relay directory's name.
 const PREFIX: &str = "peer-relay-";
-/// The file in it that is locked as long as its relay runs.
+/// The lock file in a relay's directory. The relay holds the lock for as long as it runs.
 const LOCK: &str = "lock";
 
 #[derive(Debug)]
 pub(super) struct Directory {
     path: PathBuf,
-    /// The directories in it that stay.
+    /// The names of the subdirectories that must not be removed.
     kept: HashSet<OsString>,
-    /// Whether the origin has ended in order. Otherwise it may be looking for the cause in these files.
+    /// Whether the origin has shut down cleanly. If not, the files are kept, because they may help to find the cause.
     in_order: bool,
-    /// The directory for programs, if this one cannot execute them.
+    /// A separate directory for copied programs, used if this directory is on a `noexec` mount.
     programs: Option<Box<Self>>,
     _lock: File,
 }
@@ -43,7 +44,7 @@ pub(super) struct Directory {
 impl Directory {
     pub(super) fn make() -> io::Result<Self> {
         let temporary = std::env::temp_dir();
-        // An image from scratch has none.
+        // A container image built from `scratch` has no temporary directory.
         let _ = fs::create_dir(&temporary);
         let mut made = Self::make_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
             None => Self::make_in(Path::new(SPARE_DIRECTORY)).map_err(|_| error),
@@ -61,7 +62,7 @@ impl Directory {
         let path = loop {
             let path = temporary.join(name::random_name(PREFIX.trim_end_matches('-')));
             match secure_dir::create(&path) {
-                // A process with the same pid in another container has made it.
+                // A process with the same pid in another container has already created this path, so try another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(not_made(&path, &error)),
                 Ok(()) => break path,
@@ -81,7 +82,8 @@ impl Directory {
         self.programs.as_deref().unwrap_or(self).path()
     }
 
-    /// Ends a directory in it, of a test: returns it if it is to be removed, or keeps it for ever.
+    /// Finishes with a test's subdirectory. If `keeps` is true, marks it to be kept permanently. Otherwise returns its
+    /// path for the caller to remove.
     pub(super) fn clear(&mut self, name: OsString, keeps: bool) -> Option<PathBuf> {
         if keeps {
             self.kept.insert(name);
@@ -94,7 +96,8 @@ impl Directory {
         self.in_order = true;
     }
 
-    /// Removes all that is not kept. After a lost connection, a later relay does.
+    /// Removes everything that is not marked to be kept. After a lost connection, the files are left for a later relay
+    /// to remove.
     pub(super) fn end(self) -> io::Result<()> {
         if let Some(programs) = &self.programs {
             resources::remove(&programs.path)?;
@@ -116,19 +119,20 @@ impl Directory {
     }
 }
 
-/// The folder of this executable in the cache of the host. A container has no cache.
+/// Returns the folder of this executable in the host's build cache. Returns `None` in a container, which has no cache.
 fn cached_build() -> Option<PathBuf> {
     let build = format!("{:032x}", os::build_id());
     name::own_path().ancestors().find(|folder| folder.ends_with(&build)).map(Path::to_owned)
 }
 
-/// Marks this executable as used, for all machines that share the cache.
+/// Periodically marks this executable as in use, so that no machine that shares the cache removes it.
 pub(super) async fn keep_build_cached() {
     while let Some(build) = cached_build() {
         Deadline::after(BUILD_TOUCHED).passed().await;
         let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
         let times = Timestamps { last_access: now, last_modification: now };
-        // Not on the I/O thread: a file server may be slow. After an error, the next turn tries again.
+        // Update the timestamp off the I/O thread, because a file server may be slow. After an error, the next
+        // iteration tries again.
         let _ = tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty())).await;
     }
 }
@@ -146,7 +150,7 @@ fn remove_abandoned(temporary: &Path) {
         }
         let lock = path.join(LOCK);
         let is_old = || lock.metadata().ok()?.modified().ok()?.elapsed().ok().map(|age| age > ABANDONED);
-        // A new one may not be locked yet.
+        // Check the age first, because a new relay may not have locked its directory yet.
         if is_old() == Some(true) && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
         {
             let _ = resources::remove(&path); // The next relay tries again.

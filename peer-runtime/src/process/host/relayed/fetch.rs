@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 
 use crate::util::files::{FetchedFile, is_log};
 
-/// The most bytes of one file and of one directory. They travel in one message, which holds up all others.
+/// The size limits for one file and for a whole directory. All files travel in a single message, which blocks other
+/// messages while it is sent.
 const FILE_BYTES: u64 = 1 << 20;
 const ALL_BYTES: u64 = 4 << 20;
-/// The most directory entries that are listed.
+/// The maximum number of directory entries to list.
 const LISTED: usize = 1_000;
 
 /// Reads logs first, and small files before large ones. Follows no link below `directory`.
 pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
     let (mut folders, mut found, mut files, mut listed) = (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
     while let Some(folder) = folders.pop_front() {
-        // A node that has not used its directory has none.
+        // The directory may not exist if the node has never used it.
         for entry in fs::read_dir(directory.join(&folder)).into_iter().flatten().flatten() {
             listed += 1;
             if listed > LISTED {
@@ -44,7 +45,8 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
     files
 }
 
-/// The whole file, or the last `limit` bytes of a log.
+/// Reads the whole file if it fits into `limit` bytes. Otherwise reads the last `limit` bytes of a log, and fails for
+/// any other file.
 fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
     if size > limit && (limit == 0 || !is_log(path)) {
         return Err(io::Error::other(format!("too large: there was room for {limit} bytes")));

@@ -1,4 +1,4 @@
-//! Files on their way to a host. Its relay answers each one when it is written.
+//! File transfers to a host. The relay acknowledges each file after writing it.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,7 +18,8 @@ type Written = Result<Placed, String>;
 pub(super) struct Files(Mutex<HashMap<u64, oneshot::Sender<Written>>>);
 
 impl Files {
-    /// Begins to copy files. They share a window, so that many small ones cannot hold up calls to nodes either.
+    /// Starts a transfer. All its files share one flow-control window, so that even many small files cannot delay calls
+    /// to nodes.
     pub(super) fn begin<'a>(&'a self, trunk: &'a Trunk) -> Transfer<'a> {
         Transfer { files: self, trunk, window: Arc::new(Semaphore::new(WINDOW)), answers: Vec::new() }
     }
@@ -29,7 +30,7 @@ impl Files {
         }
     }
 
-    /// Fails all copies: the connection is lost.
+    /// Fails all pending transfers. Called when the connection is lost.
     pub(super) fn close(&self) {
         self.0.lock().clear();
     }
@@ -44,7 +45,8 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    /// Sends a file to the path `to` there. `number` is free for it. Without a `mode`, it is only compared.
+    /// Sends a file to the path `to` on the host. `number` is an unused id for the file. If `mode` is `None`, the relay
+    /// only compares the content with the existing file, and writes nothing.
     pub(super) async fn add(&mut self, number: u64, to: PathBuf, mode: Option<u32>, content: &[u8]) -> io::Result<()> {
         let (sender, answer) = oneshot::channel();
         self.files.0.lock().insert(number, sender);

@@ -25,13 +25,15 @@ use crate::protocol::wire::message;
 use crate::protocol::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
 use crate::util::timeouts::{Deadline, KILLED};
 
-/// From the start of a launcher such as `ssh` until a node can be started on its host. It may copy the executable, pull an
-/// image or wait in a queue. Less than the default time limit of a test, so that the report has the words of the launcher.
+/// The time limit from starting a launcher such as `ssh` until its host is ready to start nodes. In this time the
+/// launcher may copy the executable, pull an image or wait in a queue. The limit is below a test's default time limit,
+/// so that the report can include the launcher's output.
 const HOST_WAIT: Duration = Duration::from_secs(50);
-/// The first and the longest mean pause before `ssh` connects again.
+/// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies randomly around the
+/// current value.
 const SSH_RETRY: std::ops::RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3);
 
-/// A relay that has said hello.
+/// A connection to a relay that has sent its hello message.
 pub(super) struct Greeted {
     /// The program that connects to the host, such as `ssh`.
     pub(super) launcher: LauncherProcess,
@@ -41,7 +43,7 @@ pub(super) struct Greeted {
     pub(super) stream: Stream,
 }
 
-/// Starts a relay. `peer` gives its name to a host that is made for it.
+/// Starts a relay on `host`. If the host is created for a single peer, it is labelled with the name `peer`.
 pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailure> {
     let limit = host.chosen_timeout().unwrap_or(HOST_WAIT);
     let deadline = Deadline::after(limit);
@@ -51,7 +53,8 @@ pub(super) async fn greet(host: &Host, peer: &str) -> Result<Greeted, HostFailur
             Ok(greeted) => return Ok(greeted),
             Err(failure) => failure,
         };
-        // Test processes that were refused together must not return together.
+        // Randomize the delay, so that test processes that were refused at the same time do not all retry at the same
+        // time.
         let pause = backoff.mul_f64(UnwrapErr(SysRng).random_range(0.5..1.5));
         if retries >= failure.retries() || pause >= deadline.left() {
             return Err(failure);
@@ -73,7 +76,7 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
     let said = Said::default();
     let other = |error: io::Error| fail(HostProblem::Other(error.to_string()), &said);
     let folder = match host.is_container() {
-        // Not on the I/O thread: it may be large.
+        // Copy the executable off the I/O thread, because it may be large.
         true => tokio::task::spawn_blocking(portable::copy).await.map_err(io::Error::other).and_then(|copied| copied),
         false => Ok(PathBuf::new()),
     };
@@ -90,7 +93,7 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
     };
     let mut problem = match greeted {
         Ok((hello, input)) => {
-            // What was said so far explains no later end.
+            // Discard the launcher's output so far, because it cannot explain a later disconnect.
             said.clear();
             return Ok(Greeted { launcher, hello, input, output, stream });
         }
@@ -129,7 +132,7 @@ async fn hear(
                     }
                     line = rest;
                 }
-                // No line that matters is so long.
+                // Treat an overlong line as plain output, since a request for a file is never this long.
                 if line.len() > KEPT {
                     said.add(&std::mem::take(&mut line));
                 }

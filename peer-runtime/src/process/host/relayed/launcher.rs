@@ -17,22 +17,22 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 
-/// How much is kept of what a launcher says, in bytes.
+/// How many bytes of a launcher's most recent output are kept.
 pub(super) const KEPT: usize = 4 << 10;
 
-/// Ends the process when it is dropped.
+/// A running launcher. Dropping it ends the process.
 #[derive(Debug)]
 pub(super) struct LauncherProcess {
     process: Arc<Process>,
     is_guard: bool,
     pub(super) said: Said,
     listening: JoinHandle<()>,
-    /// Set at the end of its standard error.
+    /// Becomes true when the launcher's standard error has been read to the end.
     is_read: watch::Receiver<bool>,
 }
 
 impl LauncherProcess {
-    /// Returns the launcher, its input and its output.
+    /// Spawns a launcher. Returns it together with its standard input and standard output.
     pub(super) async fn spawn(request: SpawnRequest, is_guard: bool) -> io::Result<(Self, OwnedFd, Reader)> {
         let spawned = if is_guard { client::spawn_guard(request).await } else { client::spawn(request, None).await };
         let Spawned { process, stdin, frames: Some(frames), console: Some(console) } = spawned? else {
@@ -56,7 +56,7 @@ impl LauncherProcess {
         io_thread::within(Deadline::after(limit), self.process.ended()).await
     }
 
-    /// Ends the launcher, and waits for its descendants and its last words.
+    /// Ends the launcher, and waits up to `limit` for its descendants to exit and for its remaining output.
     pub(super) async fn finish(&self, limit: Duration) {
         self.end();
         let gone = async {
@@ -67,12 +67,13 @@ impl LauncherProcess {
         self.stop_listening();
     }
 
-    /// From now on, a guard reports a failed removal on the standard error of this process.
+    /// Stops reading the launcher's standard error. After this, a guard that fails to remove its host reports that on
+    /// this process's standard error.
     pub(super) fn stop_listening(&self) {
         self.listening.abort();
     }
 
-    /// The report of a guard that could not remove its host. Ask after [`finish`](Self::finish).
+    /// Returns the error message if the guard could not remove its host. Call it after [`finish`](Self::finish).
     pub(super) fn failed_removal(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(
@@ -90,7 +91,7 @@ impl Drop for LauncherProcess {
     }
 }
 
-/// The last words of the launcher, and of the host's shell.
+/// The most recent output of the launcher and of the host's shell.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Said(Arc<Mutex<Vec<u8>>>);
 
@@ -116,7 +117,7 @@ impl Said {
             && let Ok(bytes @ 1..) = console.read(&mut buffer).await
         {
             self.add(&buffer[..bytes]);
-            // A launcher that prints without pause must not keep the I/O thread busy.
+            // Yield, so that a launcher that prints continuously cannot monopolize the I/O thread.
             tokio::task::yield_now().await;
         }
         is_read.send_replace(true);

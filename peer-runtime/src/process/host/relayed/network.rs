@@ -1,4 +1,4 @@
-//! Which address of a host its peers get.
+//! Chooses the IP address that the peers on a host use.
 
 use std::net::IpAddr;
 use std::{env, io};
@@ -11,7 +11,7 @@ use crate::util::name;
 
 /// Describes the network of this process.
 pub(super) fn describe() -> io::Result<Network> {
-    // The address and the port of the client, and then those of the server.
+    // `SSH_CONNECTION` holds the client address, client port, server address and server port. Take the server address.
     let ssh = env::var("SSH_CONNECTION").ok().and_then(|ends| ends.split(' ').nth(2)?.parse().ok());
     let interfaces = os::interfaces();
     let ssh = ssh.map(|reached| prefer_ipv4(&interfaces, reached));
@@ -25,13 +25,15 @@ pub(super) fn describe() -> io::Result<Network> {
     })
 }
 
-/// Many servers listen only by IPv4.
+/// If `reached` is an IPv6 address, returns an IPv4 address of the same interface if it has one, because many servers
+/// listen only on IPv4.
 fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
     let own = interfaces.iter().find(|(_, ip)| *ip == reached && ip.is_ipv6()).map(|(name, _)| name);
     interfaces.iter().find(|(name, ip)| Some(name) == own && ip.is_ipv4()).map_or(reached, |(_, ip)| *ip)
 }
 
-/// The address that other machines most likely reach: that of the interface with the default route.
+/// Returns the address that other machines can most likely reach, which is the address of the interface with the
+/// default route.
 fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
     let others = interfaces.iter().filter(|(_, ip)| !ip.is_loopback());
     others.min_by_key(|(name, ip)| (Some(&**name) != default, ip.is_ipv6())).map_or_else(ip::own, |(_, ip)| *ip)
@@ -40,9 +42,9 @@ fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
 pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
     let has_own_loopback = there.namespace != os::network_identity();
     let found = match (&host.launcher, there.ssh) {
-        // A tunnel ends at loopback.
+        // Use the address that `ssh` connected to, unless it is a loopback address, which indicates a tunnel.
         (Launcher::Ssh(_), Some(reached)) if !reached.is_loopback() => reached,
-        // The next job may run on another machine.
+        // Always use the external address for Slurm, because the next job may run on another machine.
         (Launcher::Srun, _) => there.outward,
         _ if has_own_loopback => there.outward,
         _ => ip::own(),

@@ -14,26 +14,28 @@ use crate::util::files::{self, Modes};
 pub(super) struct NewFile {
     pub(super) number: u64,
     pub(super) path: PathBuf,
-    /// `None` if it is only compared.
+    /// The permissions of the new file. `None` means that the content is only compared with an existing file, and is
+    /// not written.
     pub(super) mode: Option<u32>,
     pub(super) content: mpsc::UnboundedReceiver<Vec<u8>>,
 }
 
 impl NewFile {
-    /// Writes the file unless there is one, and answers. Blocks until all of it has arrived.
+    /// Writes the file unless it already exists, and reports the outcome to the origin. Blocks until the whole content
+    /// has arrived.
     pub(super) fn write(self, trunk: &Trunk) {
         let Self { number, path, mode, content } = self;
         let pipe = PipeId { process: number, pipe: Pipe::Input };
         let mut content = Arriving { trunk, pipe, pieces: content, piece: VecDeque::new() };
         let placed = files::place(&mut content, &path, mode.map(|file| Modes { file, directories: secure_dir::MODE }));
-        // The origin sends all of it in any case. This cannot fail.
+        // Discard any unread content, because the origin always sends the whole file. This copy cannot fail.
         let _ = io::copy(&mut content, &mut io::sink());
         let outcome = placed.map_err(|error| format!("cannot write `{}`: {error}", path.display()));
         trunk.control(FromRelay::Written { number, outcome });
     }
 }
 
-/// Reads the content of a file, and lets the origin send more.
+/// A reader for the incoming content of a file. It acknowledges each piece, so that the origin can send more.
 struct Arriving<'a> {
     trunk: &'a Trunk,
     pipe: PipeId,

@@ -19,15 +19,16 @@ use crate::os::secure_dir;
 use crate::resources;
 use crate::util::name;
 
-/// How long the copy of an executable is kept for containers after its last use: a test may still run in one.
+/// How long a portable copy is kept after its last use, because a test may still be running it in a container.
 const COPY_KEPT: Duration = Duration::from_secs(60 * 60);
 
-/// A container may run as any user.
+/// The permissions of the copy. It is readable and executable for everyone, because a container may run as any user.
 const MODE: u32 = 0o755;
 
-/// Makes the copy that containers mount, unless an earlier run of the same build has. Returns its folder.
+/// Creates the portable copy that containers mount, unless an earlier run of the same build has created it. Returns its
+/// folder.
 pub(super) fn copy() -> io::Result<PathBuf> {
-    // It is private: another user must not choose what a container runs.
+    // The base directory is private to this user, so that no other user can replace the code that a container runs.
     let base = resources::base().join(format!("peer-copies-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&base)?;
     let folder = base.join(format!("{:032x}", os::build_id()));
@@ -40,7 +41,7 @@ pub(super) fn copy() -> io::Result<PathBuf> {
     fs::create_dir(&unfinished)?;
     if let Err(error) = fill(&unfinished).and_then(|()| fs::rename(&unfinished, &folder)) {
         let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
-        // Another process may have been faster.
+        // The error is harmless if another process has created the same copy in the meantime.
         if !folder.join(EXECUTABLE).is_file() {
             return Err(io::Error::new(error.kind(), format!("cannot create `{}`: {error}", folder.display())));
         }
@@ -53,7 +54,7 @@ fn remove_old(base: &Path) {
     for entry in fs::read_dir(base).into_iter().flatten().flatten() {
         let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
         if age().is_some_and(|age| age > COPY_KEPT) {
-            let _ = fs::remove_dir_all(entry.path()); // Takes space, and no more.
+            let _ = fs::remove_dir_all(entry.path()); // A failure only wastes disk space.
         }
     }
 }
@@ -67,7 +68,7 @@ fn fill(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, Permissions::from_mode(MODE))
 }
 
-/// The name and the content of each file of a copy that runs in `folder`. The executable comes last.
+/// Returns the name and content of each file in a portable copy that will run from `folder`. The executable comes last.
 pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     let mut executable = fs::read(processes::own_executable())?;
     let mut files = Vec::new();
@@ -81,8 +82,8 @@ pub(super) fn files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     Ok(files)
 }
 
-/// Makes an executable of 64 bits use the loader in `folder`. Returns the path of the previous loader, or `None` if the
-/// executable has none.
+/// Patches a 64-bit ELF executable to use the dynamic loader in `folder`. Returns the path of the previous loader, or
+/// `None` if the executable has no loader.
 pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
     let endian = file.endian().ok()?;

@@ -1,4 +1,4 @@
-//! The programs that were copied to a host: those that cargo has built here.
+//! Copies the programs that cargo built on this machine to a host, and remembers which were already copied.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -20,12 +20,13 @@ pub(super) struct Programs(tokio::sync::Mutex<HashMap<(PathBuf, SystemTime), Cop
 #[derive(Clone, Debug)]
 struct CopiedProgram {
     path: PathBuf,
-    /// Whether it uses the loader and the libraries of the relay's portable copy.
+    /// Whether the program uses the loader and the libraries of the relay's portable copy.
     has_own_loader: bool,
 }
 
 impl Programs {
-    /// Copies the program of a request to the directory of the relay, unless it was copied before. `number` is free for the file.
+    /// Copies the request's program into the relay's directory, unless it was copied before, and points the request at
+    /// the copy. `number` is an unused id for the file transfer.
     pub(super) async fn copy(
         &self,
         request: &mut SpawnRequest,
@@ -33,7 +34,8 @@ impl Programs {
         number: u64,
         relay: &RelayHello,
     ) -> io::Result<()> {
-        // The host cannot have it. Any other program must be there.
+        // Copy only programs that were built on this machine, since the host cannot have them. Any other program must
+        // already be installed on the host.
         let is_release = request.program.iter().any(|folder| folder == RELEASES);
         if cargo::target_dir(&request.program).is_none() && !is_release {
             return Ok(());
@@ -44,7 +46,7 @@ impl Programs {
             Some(copied) => copied.clone(),
             None => {
                 let (program, folder) = (request.program.clone(), relay.portable.clone());
-                // Not on the I/O thread: it may be large.
+                // Read the program off the I/O thread, because it may be large.
                 let read = tokio::task::spawn_blocking(move || {
                     let mut bytes = std::fs::read(program)?;
                     // A program that is linked statically has no loader.
@@ -71,8 +73,9 @@ impl Programs {
     }
 }
 
-/// Makes a program find the libraries in `folder`. A node hides the variable from its children. Any other
-/// program would not, so the loader starts it.
+/// Makes a program load its libraries from `folder`. A node gets the path in an environment variable, which it hides
+/// from its children. Other programs would pass the variable on, so they are started through the loader with
+/// `--library-path`.
 fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
     let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
     if request.args.iter().any(|arg| arg == MAIN) {

@@ -1,4 +1,5 @@
-//! The connections of this process to hosts. Peers on the same host share one, unless each has a host of its own.
+//! This process's connections to other hosts. Peers on the same host share a connection, unless the launcher creates a
+//! separate host for each peer.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,12 +17,12 @@ use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::FetchedFile;
 use crate::util::mutex::Mutex;
 
-/// How long a process waits at its end for its connections to other hosts.
+/// How long an exiting process waits for its connections to other hosts to close.
 const DISCONNECT: Duration = Duration::from_secs(2);
 
 type Connected = Result<Arc<HostConnection>, HostFailure>;
 
-/// A host, with the serial number of the peer if each peer has a host of its own.
+/// Identifies a connection by its host, plus the peer's serial number if each peer gets a separate host.
 #[derive(Clone, Debug, PartialEq)]
 struct Key {
     host: Host,
@@ -29,7 +30,7 @@ struct Key {
 }
 
 impl Key {
-    /// `None` if the peer runs on this machine.
+    /// Returns the connection key for a peer, or `None` if the peer runs on this machine.
     fn of(options: &Arc<StartOptions>) -> Option<Self> {
         let host = options.on.clone()?;
         let peer = host.is_per_peer().then_some(options.serial);
@@ -39,11 +40,11 @@ impl Key {
 
 static HOSTS: Mutex<Vec<(Key, Arc<OnceCell<Connected>>)>> = Mutex::new(Vec::new());
 
-/// The process that has them.
+/// The pid of the process that owns the connections in `HOSTS`.
 static OWNER: AtomicU32 = AtomicU32::new(0);
 
-/// Connects to the host of the peer `name`, or returns the connection that there is. `None` if the peer runs on this
-/// machine. Call it on the I/O thread.
+/// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns `None` if the peer
+/// runs on this machine. Call it on the I/O thread.
 pub(crate) async fn connect(
     name: &str,
     options: &Arc<StartOptions>,
@@ -64,7 +65,7 @@ pub(crate) async fn connect(
             }
         }
     };
-    // Starts at the same time share the outcome, also a failure.
+    // Peers that start concurrently share one connection attempt and its result, even if it fails.
     cell.get_or_init(|| start(host, name)).await.clone().map(Some)
 }
 
@@ -72,7 +73,7 @@ async fn start(host: &Host, peer: &str) -> Connected {
     if host.launcher != Launcher::Srun {
         return HostConnection::start(host, peer).await;
     }
-    // Jobs usually share a file system: the first one copies the executable there, before the others start.
+    // Slurm jobs usually share a file system. Let the first job copy the executable before the other jobs start.
     static IS_COPIED: tokio::sync::Mutex<bool> = tokio::sync::Mutex::const_new(false);
     let mut is_copied = IS_COPIED.lock().await;
     if *is_copied {
@@ -89,7 +90,7 @@ fn existing(key: &Key) -> Option<Arc<HostConnection>> {
     cell.get()?.as_ref().ok().cloned()
 }
 
-/// Spawns a process beside the peer with these options: on its host, or on this machine.
+/// Spawns a process on the same host as the peer with these options, which may be this machine.
 pub(crate) async fn spawn_beside(options: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {
     match Key::of(options) {
         Some(key) => {
@@ -100,10 +101,10 @@ pub(crate) async fn spawn_beside(options: &Arc<StartOptions>, request: SpawnRequ
     }
 }
 
-/// Ends all connections in order, and waits a limited time: so relays remove their directories. Runs when this process
-/// ends.
+/// Closes all connections cleanly and waits a limited time for them, so that the relays remove their directories. Runs
+/// when this process exits.
 pub(crate) extern "C" fn leave_all() {
-    // The connections of a forked child are those of its parent.
+    // Do nothing in a forked child, because the connections belong to its parent.
     if OWNER.load(Ordering::Relaxed) != std::process::id() {
         return;
     }
@@ -112,12 +113,12 @@ pub(crate) extern "C" fn leave_all() {
     let ending: Vec<u32> = connected.map(|connection| connection.begin_to_finish()).collect();
     let begin = Instant::now();
     for process in ending.into_iter().flat_map(ProcessHandle::open) {
-        // After an error or a time-out, the keeper kills it.
+        // After an error or a time-out, the keeper kills the launcher.
         let _ = ProcessHandle::poll(&[&process], Vec::new(), DISCONNECT.saturating_sub(begin.elapsed()));
     }
 }
 
-/// A peer on a host, from its start until its test has ended.
+/// A peer's use of another host, which lasts from the peer's start until its test ends.
 #[derive(Clone, Debug)]
 pub(crate) struct Stay {
     key: Key,
@@ -125,7 +126,7 @@ pub(crate) struct Stay {
 }
 
 impl Stay {
-    /// That of the peer with these options; `None` if it runs on this machine.
+    /// Returns the `Stay` of the peer with these options, or `None` if the peer runs on this machine.
     pub(crate) fn of(options: &Arc<StartOptions>) -> Option<Self> {
         Some(Self { key: Key::of(options)?, has_own_dir: options.own_dir })
     }
@@ -134,12 +135,12 @@ impl Stay {
         self.has_own_dir
     }
 
-    /// The files in a directory of its host; `None` if the connection is lost.
+    /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
     pub(crate) async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
         existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
     }
 
-    /// Removes the host that the peer has for itself, if any, and waits until it is gone.
+    /// If a host was created just for this peer, removes that host and waits until it is gone.
     pub(crate) async fn try_leave(self) -> Result<(), String> {
         match self.take_own_host() {
             Some(connection) => connection.finish().await,
@@ -147,7 +148,7 @@ impl Stay {
         }
     }
 
-    /// Does the same for a peer that no report shows. A failure is printed on standard error.
+    /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no report.
     pub(crate) async fn leave(self) {
         if let Some(connection) = self.take_own_host() {
             connection.abandon().await;
@@ -161,8 +162,8 @@ impl Stay {
         hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()
     }
 
-    /// Removes the directory of its test from the host or, with `keeps`, returns where it is: `ssh:db1:/tmp/...`. On this
-    /// machine it would be `here`.
+    /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns its location, such
+    /// as `ssh:db1:/tmp/...`. `here` is the test's directory on this machine.
     pub(crate) fn clear(&self, here: &Path, keeps: bool) -> Option<PathBuf> {
         let path = existing(&self.key)?.clear(here, keeps);
         keeps.then(|| PathBuf::from(format!("{}:{}", self.key.host, path.display())))

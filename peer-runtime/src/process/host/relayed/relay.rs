@@ -1,5 +1,5 @@
-//! The relay: the far end of a connection to a host. It spawns processes by a keeper of its own, and passes on their
-//! pipes. When it ends, for whatever reason, its keeper ends everything that it spawned.
+//! The relay, which is the remote end of a connection to a host. It spawns processes through its own keeper, and
+//! forwards their pipes. When the relay exits for any reason, its keeper kills all processes that the relay spawned.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -36,20 +36,20 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::threads;
 
-/// The lowest number of a descriptor for the connection, above the standard ones.
+/// The lowest descriptor number for the connection. Lower numbers belong to the standard streams.
 const FIRST_FREE: i32 = 3;
 
 struct Relay {
     trunk: Arc<Trunk>,
     processes: Mutex<HashMap<u64, Arc<Process>>>,
-    /// Takes the files to write.
+    /// The channel to the thread that writes incoming files.
     files: std::sync::mpsc::Sender<NewFile>,
-    /// `None` at the end.
+    /// The relay's directory. It becomes `None` when the relay shuts down.
     directory: Mutex<Option<Directory>>,
 }
 
-/// If the arguments of this process ask for a relay, serves the origin, whose connection is standard input and output, and
-/// ends with it.
+/// Runs this process as a relay if its arguments request that. The relay serves the origin over standard input and
+/// output, and exits when the origin disconnects.
 pub(crate) fn serve_if_asked(args: &[OsString]) {
     let served = match args {
         [_, flag] if flag == RELAY => {
@@ -91,23 +91,24 @@ async fn run() -> io::Result<()> {
     let upkeep = trunk.begin_upkeep();
     let (files, new) = std::sync::mpsc::channel();
     let writes = Arc::clone(&trunk);
-    // Not on the I/O thread: a disk may be slow.
+    // Write files on a separate thread, so that a slow disk cannot block the I/O thread.
     threads::spawn("peer-files", move || new.into_iter().for_each(|file: NewFile| file.write(&writes)))?;
     let relay = Arc::new(Relay { trunk, processes: Mutex::default(), files, directory: Mutex::new(Some(directory)) });
     relay.trunk.receive(&Reader::new(input)?, &mut Stream::frames(LIMIT), |message| relay.obey(message)).await;
     upkeep.abort();
-    // The keeper ends the processes before the directory is removed: they may still write to it.
+    // End all processes before removing the directory, because they may still be writing to it.
     client::end_keeper();
     let directory = relay.directory.lock().take();
     directory.map_or(Ok(()), Directory::end)
 }
 
-/// Takes the connection from standard input and output, and puts `/dev/null` in their place.
+/// Moves the connection from standard input and output to new descriptors, and redirects both streams to `/dev/null`.
 fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
     if io::stdin().is_terminal() {
         return Err(io::Error::other("standard input is a terminal, which changes bytes"));
     }
-    // `srun --unbuffered` makes a terminal for the output alone.
+    // `srun --unbuffered` connects only standard output to a terminal. Switch it to raw mode, so that it does not alter
+    // the bytes.
     if let Ok(mut terminal) = termios::tcgetattr(stdio::stdout()) {
         terminal.make_raw();
         termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;
@@ -126,17 +127,18 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
 impl Relay {
     fn obey(self: &Arc<Self>, message: ToRelay) {
         match message {
-            // Fails if the host has no such directory.
+            // Ignore the error if the host has no such directory.
             ToRelay::Enter(directory) => drop(std::env::set_current_dir(directory)),
             ToRelay::File { number, path, mode } => {
                 let content = self.trunk.arriving(PipeId { process: number, pipe: Pipe::Input });
-                // Fails if the thread that writes could not be started; then the origin times out.
+                // Sending fails if the writer thread is not running. The origin then times out.
                 let _ = self.files.send(NewFile { number, path: path.into(), mode, content });
             }
             ToRelay::Clear { directory, keeps } => {
                 let removed = self.directory.lock().as_mut().and_then(|own| own.clear(directory, keeps));
                 if let Some(removed) = removed {
-                    // Fails if something still writes there. The end of the relay tries again.
+                    // The removal fails if a process is still writing to the directory. The relay tries again when it
+                    // exits.
                     drop(tokio::task::spawn_blocking(move || resources::remove(&removed)));
                 }
             }
@@ -151,7 +153,7 @@ impl Relay {
             ToRelay::Process { process: id, request } => {
                 let Some(process) = self.processes.lock().get(&id).cloned() else { return };
                 match request {
-                    // The relay holds and releases its processes itself.
+                    // Ignore this request, because the relay itself resumes the processes that it spawned stopped.
                     ProcessRequest::Release => {}
                     ProcessRequest::Examine(look) => {
                         let (condition, tracing_remark) = (process.condition(look), process.tracing_remark());
@@ -174,7 +176,7 @@ impl Relay {
     ) {
         let relay = Arc::clone(self);
         io_thread::spawn(async move {
-            // An error without a number means that the keeper does not answer. The origin times out, too.
+            // An error without an errno means that the keeper did not answer. In that case the origin times out too.
             let errno = change.await.err().map(|error| error.raw_os_error().unwrap_or_default());
             relay.report(process, ProcessEvent::Paused { turn, errno });
         });
@@ -184,7 +186,7 @@ impl Relay {
         self.trunk.control(FromRelay::Process { process, event });
     }
 
-    /// Spawns a process, and reports what happens to it until nothing of it is left.
+    /// Spawns a process, and reports its events to the origin until the process and all its descendants have exited.
     async fn spawn(self: Arc<Self>, id: u64, spawn: FarSpawn) {
         let name = spawn.name.clone();
         let spawned = match request(spawn) {
@@ -205,7 +207,7 @@ impl Relay {
         let exit = match process.ended().await {
             Reason::Exited(status) => Exit::Status(status),
             Reason::Killed(signal) => Exit::Signal(signal),
-            // Its keeper was lost, and the kernel has killed the process.
+            // The relay's keeper was lost, so the kernel has killed the process.
             _ => Exit::Signal(Signal::KILL.as_raw()),
         };
         if exit == Exit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
@@ -218,7 +220,7 @@ impl Relay {
         }
         let leaked = process.gone().await;
         self.processes.lock().remove(&id);
-        // All output comes before the last event. This fails if it has all been sent.
+        // Flush all output before reporting the final event. This send fails if all output has already been forwarded.
         let _ = ended.send(true);
         for output in outputs.into_iter().flatten() {
             let _ = output.await; // A task that panicked has nothing more to send.

@@ -1,4 +1,4 @@
-//! One stream that carries the pipes of many processes, between an origin and a relay. Both sides use the same code.
+//! Multiplexes the pipes of many processes over one stream between an origin and a relay. Both sides use the same code.
 
 use std::collections::HashMap;
 use std::io;
@@ -35,9 +35,9 @@ pub(super) enum TrunkEnd {
 #[derive(Debug)]
 pub(super) struct Trunk {
     pub(super) outbox: Outbox,
-    /// The pipes that take what arrives.
+    /// For each pipe, the channel that receives its incoming data.
     sinks: Mutex<HashMap<PipeId, mpsc::UnboundedSender<Vec<u8>>>>,
-    /// How many bytes of each pipe may still be sent. `None` when the connection is lost.
+    /// The flow-control window of each pipe: how many more bytes may be sent. `None` once the connection is lost.
     windows: Mutex<Option<HashMap<PipeId, Arc<Semaphore>>>>,
 }
 
@@ -53,28 +53,30 @@ impl Trunk {
 
     fn send<M: Serialize>(&self, message: &Relayed<M>, payload: &[u8]) {
         let mut frame = Vec::new();
-        // The kernel takes no process with larger arguments, and a pipe is sent in pieces.
+        // Only a spawn request with arguments that the kernel would also reject can exceed the frame limit. Pipe data
+        // is sent in smaller chunks.
         if message::append(&mut frame, LIMIT, message, payload).is_ok() {
-            // If the connection is closed, the receiving end reports it.
+            // If the connection is closed, the frame is dropped here and `receive` reports the loss.
             self.outbox.send(&frame);
         }
     }
 
-    /// Writes what arrives for `pipe` to `fd`, a non-blocking descriptor.
+    /// Starts a task that writes the incoming data of `pipe` to `fd`, which must be non-blocking.
     pub(super) fn fill(self: &Arc<Self>, pipe: PipeId, fd: OwnedFd) -> JoinHandle<()> {
         let data = self.arriving(pipe);
         let trunk = Arc::clone(self);
         io_thread::spawn(async move { trunk.write(pipe, fd, data).await })
     }
 
-    /// What arrives for `pipe`. Report with [`taken`](Self::taken) what was taken of it.
+    /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed bytes with
+    /// [`taken`](Self::taken).
     pub(super) fn arriving(&self, pipe: PipeId) -> mpsc::UnboundedReceiver<Vec<u8>> {
         let (sink, data) = mpsc::unbounded_channel();
         self.sinks.lock().insert(pipe, sink);
         data
     }
 
-    /// Lets the other side send this many more bytes.
+    /// Acknowledges `bytes` consumed bytes of `pipe`, which allows the other side to send that many more.
     pub(super) fn taken(&self, pipe: PipeId, bytes: usize) {
         let taken = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `CHUNK`.
         self.send(&Relayed::<()>::Taken(pipe, taken), &[]);
@@ -84,14 +86,15 @@ impl Trunk {
         let Ok(sink) = os::watch(fd, Interest::WRITABLE) else { return };
         let mut is_open = true;
         while let Some(bytes) = data.recv().await {
-            // If the pipe has no reader, the rest is taken all the same, so that the sender can go on.
+            // If the pipe has no reader, discard the remaining data but still acknowledge it, so that the sender does
+            // not block.
             is_open = is_open && write_all(&sink, &bytes).await.is_ok();
             self.taken(pipe, bytes.len());
         }
     }
 
-    /// Sends what `fd` delivers, a non-blocking descriptor: until its end or, once `ending` is true, until nothing is
-    /// left in it.
+    /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side. The task stops at
+    /// end of file, or when `ending` is true and no more data is available.
     pub(super) fn drain(self: &Arc<Self>, pipe: PipeId, fd: OwnedFd, ending: watch::Receiver<bool>) -> JoinHandle<()> {
         let window = self.open_window(pipe);
         let trunk = Arc::clone(self);
@@ -103,8 +106,8 @@ impl Trunk {
         })
     }
 
-    /// Sends `bytes` as if a pipe had delivered them. Several pipes can share a window, which stays open until
-    /// [`close_window`](Self::close_window). Returns false when the connection is lost.
+    /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control window, which stays
+    /// registered until [`close_window`](Self::close_window). Returns false if the connection is lost.
     pub(super) async fn send_bytes(&self, pipe: PipeId, bytes: &[u8], window: &Arc<Semaphore>) -> bool {
         self.add_window(pipe, window);
         for piece in bytes.chunks(CHUNK) {
@@ -146,7 +149,7 @@ impl Trunk {
         self.close_window(pipe);
     }
 
-    /// Drops what still arrives for a process that was not spawned.
+    /// Discards any further data for a process that could not be spawned.
     pub(super) fn forget(&self, process: u64) {
         self.sinks.lock().retain(|pipe, _| pipe.process != process);
     }
@@ -179,7 +182,7 @@ impl Trunk {
         }
     }
 
-    /// Handles what arrives until the stream ends.
+    /// Handles incoming messages until the stream ends.
     pub(super) async fn receive<M: DeserializeOwned>(
         &self,
         reader: &Reader,
@@ -191,7 +194,7 @@ impl Trunk {
                 let frame = match stream.next() {
                     Ok(Some(Item::Frame(frame))) => frame,
                     Ok(_) => break,
-                    // Something on the way has changed the bytes.
+                    // The frame is invalid, so something between the two sides has corrupted the stream.
                     Err(_) => return TrunkEnd::Closed,
                 };
                 match message::decode::<Relayed<M>>(frame) {
@@ -216,7 +219,7 @@ impl Trunk {
             }
             stream.filled(bytes);
             self.outbox.heard();
-            // A host that sends without pause must not keep the I/O thread busy.
+            // Yield after a full read, so that a host that sends continuously cannot monopolize the I/O thread.
             if bytes == room {
                 tokio::task::yield_now().await;
             }
@@ -226,15 +229,15 @@ impl Trunk {
     fn arrived(&self, pipe: PipeId, data: &[u8]) {
         let mut sinks = self.sinks.lock();
         if data.is_empty() {
-            // The pipe closes when all is written.
+            // Empty data marks the end of the pipe. The pipe closes once all earlier data has been written.
             sinks.remove(&pipe);
         } else if let Some(sink) = sinks.get(&pipe) {
-            // Fails if the descriptor could not be watched.
+            // Sending fails if the writer task has exited because it could not register its descriptor.
             let _ = sink.send(data.to_vec());
         }
     }
 
-    /// Sends what is queued, and heartbeats, until the task is aborted.
+    /// Starts a task that sends queued frames and heartbeats until it is aborted.
     pub(super) fn begin_upkeep(self: &Arc<Self>) -> JoinHandle<()> {
         let trunk = Arc::clone(self);
         io_thread::spawn(async move {
@@ -260,7 +263,7 @@ impl Trunk {
     }
 }
 
-/// How long the other side may send nothing.
+/// How long the other side may stay silent before the connection counts as lost.
 pub(super) fn silence() -> Duration {
     timeouts::heartbeat() * HEARTBEATS_MISSED
 }
@@ -279,7 +282,7 @@ pub(super) async fn write_all(sink: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::
     Ok(())
 }
 
-/// The two ends of a pipe, both non-blocking: the reading one first.
+/// Creates a non-blocking pipe, and returns its read end and its write end.
 pub(super) fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     let (read, write) = io::pipe()?;
     let ends = (OwnedFd::from(read), OwnedFd::from(write));

@@ -19,20 +19,21 @@ use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch;
 use crate::protocol::link::reader::Reader;
 
-/// Limits how many uploads run at once: each has the executable in memory.
+/// Limits the number of concurrent uploads, because each upload holds the executable in memory.
 static UPLOADS: Semaphore = Semaphore::const_new(4);
 
 #[derive(Default)]
 pub(super) struct Upload {
-    /// The folder that the host fills.
+    /// The destination folder on the host.
     folder: String,
-    /// The name and the content of each file that it still needs.
+    /// The name and content of each file that the host still needs.
     files: VecDeque<(OsString, Vec<u8>)>,
     permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Upload {
-    /// Sends the next file. `request` has the architecture of the host, its program that unpacks files, and the folder.
+    /// Sends the next file. `request` is the host's request line, which names its CPU architecture, its decompression
+    /// program, and the destination folder.
     pub(super) async fn answer(&mut self, request: &str, input: &AsyncFd<OwnedFd>) -> io::Result<()> {
         let mut words = request.splitn(3, ' ');
         let [machine, unpacker, folder] = [(); 3].map(|()| words.next().unwrap_or_default());
@@ -50,7 +51,7 @@ impl Upload {
                 true => portable::files(&folder),
                 false => Ok(vec![(EXECUTABLE.into(), std::fs::read(processes::own_executable())?)]),
             };
-            // Not on the I/O thread: the files are large.
+            // Read the files off the I/O thread, because they are large.
             self.files = tokio::task::spawn_blocking(read).await??.into();
         }
         let lost = || io::Error::other(format!("the copy in `{folder}` has disappeared there"));
@@ -63,14 +64,15 @@ impl Upload {
             trunk::write_all(input, sent).await
         };
         match send.await {
-            // The launcher has ended; its status says more.
+            // The launcher has exited. Ignore the broken pipe, because the launcher's exit status is more informative.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
             written => written,
         }
     }
 }
 
-/// Returns `None` if this machine has no `zstd`. Its library would add a C compilation to each build.
+/// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The zstd library is not
+/// used because it would add a C compilation to every build.
 async fn compress(content: &[u8]) -> Option<Vec<u8>> {
     let request = launch::beside(&("zstd", ["-1"]).into(), &StartOptions::new());
     let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;

@@ -35,7 +35,7 @@ impl Supervisor {
         self.socket.send(&event(tag, ProcessEvent::Paused { turn, errno }))
     }
 
-    /// Stops the processes that still run, and answers when all are stopped.
+    /// Stops the child's processes that are still running, and answers the origin once all of them are stopped.
     pub(super) fn continue_pausing(&mut self, tag: ProcessTag) -> io::Result<()> {
         let found = self.below(tag);
         let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
@@ -44,7 +44,8 @@ impl Supervisor {
         let mut still = true;
         for Found { seen, .. } in &found {
             let known = child.paused.contains(&(seen.pid, seen.started));
-            // A process that something else has stopped must stay stopped after a resume, so it is not recorded.
+            // Do not record a process that was already stopped by someone else, because it must stay stopped after a
+            // resume.
             let is_still = if known { seen.stands_still() } else { seen.is_stopped() };
             if is_still {
                 continue;

@@ -1,4 +1,4 @@
-//! A release of `mix` or `rebar3`, read as its start script reads it.
+//! Reads a release built by `mix` or `rebar3`, in the same way as the release's start script does.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -10,7 +10,7 @@ use crate::api::options::EnvValue;
 use crate::distribution::flags::{self, Flag};
 use crate::term::{Atom, Term};
 
-/// The flags of a release that do not apply: the test names, connects and supervises the node.
+/// The release's flags that are dropped, because the test itself names, connects and supervises the node.
 const REPLACED: [&str; 15] = [
     "-name",
     "-sname",
@@ -29,7 +29,8 @@ const REPLACED: [&str; 15] = [
     "-user",
 ];
 
-/// The kernel parameters and variables in `vm.args` and `env.sh` that do not apply, for the same reason.
+/// The kernel parameters and environment variables that are dropped from `vm.args` and `env.sh`, because the test
+/// itself names, connects and supervises the node.
 pub(crate) const REPLACED_KEYS: [&str; 6] = [
     "inet_dist_listen_min",
     "inet_dist_listen_max",
@@ -43,9 +44,9 @@ pub(crate) struct Release {
     root: PathBuf,
     name: String,
     version: String,
-    /// The steps of its boot script.
+    /// The instructions in the release's boot script.
     steps: Vec<Term>,
-    /// Set if it includes the runtime system.
+    /// The path of the release's own `erl`, if the release includes the runtime system.
     pub(crate) erl: Option<PathBuf>,
 }
 
@@ -71,7 +72,7 @@ impl Release {
         Ok(Self { root, name, version: version.to_owned(), steps, erl })
     }
 
-    /// A file of its current version.
+    /// Returns the path of a file in the directory of the release's current version.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.root.join("releases").join(&self.version).join(name)
     }
@@ -81,7 +82,8 @@ impl Release {
         for name in ["RELEASE_LIB", "ERTS_LIB_DIR"] {
             args.extend(["-boot_var".into(), name.into(), self.root.join("lib").into()]);
         }
-        // For rebar3, `$ROOT` is the release. For an installed `erl`, it is the installation.
+        // In a rebar3 boot script, `$ROOT` means the release directory, but an installed `erl` resolves it to the OTP
+        // installation. So add the release's code paths explicitly.
         let paths =
             self.steps.iter().filter_map(|step| step.get::<(Atom, Vec<String>)>().ok()).flat_map(|(_, paths)| paths);
         let own: BTreeSet<_> = paths.filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?))).collect();
@@ -91,7 +93,7 @@ impl Release {
         args
     }
 
-    /// The applications that its boot starts.
+    /// Returns the applications that the release's boot script starts.
     pub(crate) fn applications(&self) -> Vec<Atom> {
         let calls = self.steps.iter().filter_map(|step| step.get::<(Atom, (Atom, Atom, (Atom, Atom)))>().ok());
         calls.filter_map(|(_, (_, function, (name, _)))| (function == "start_boot").then_some(name)).collect()
@@ -102,7 +104,8 @@ impl Release {
         config.replace(char::is_whitespace, "").contains("reboot_system_after_config=>true")
     }
 
-    /// The variables that its start script sets. `directory` belongs to the node `name`.
+    /// Returns the environment variables that the release's start script would set. `directory` is the directory of the
+    /// node `name`.
     pub(crate) fn variables(&self, name: &str, directory: &Path) -> [(&'static str, OsString); 8] {
         [
             ("RELEASE_ROOT", (&self.root).into()),
@@ -122,7 +125,8 @@ impl Release {
         self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
     }
 
-    /// The content of `vm.args` behind the flags of `env.sh`, without [`REPLACED`] and the parameters that are `given`.
+    /// Builds the node's `vm.args` from the flags of `env.sh` in `all`, followed by the release's `vm.args`. Omits the
+    /// [`REPLACED`] flags, and the application parameters that `given` already sets.
     pub(crate) fn vm_args(
         &self,
         mut all: Vec<Flag>,
@@ -139,7 +143,7 @@ impl Release {
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
         let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
-        // Of two values for a parameter of an application, `erl` may take the first.
+        // Drop the application parameters that the user has set, because `erl` may use the first of two values.
         let applications = self.applications();
         for Flag { name, values } in &mut all {
             if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {
@@ -156,7 +160,8 @@ impl Release {
         Ok(flags::write(&all))
     }
 
-    /// Reads the file `name`, or the one that the user has `chosen`. A template of rebar3 takes precedence.
+    /// Reads the release's file `name`, or the path `chosen` if the user has set one. A rebar3 template (`.src`) of
+    /// that file takes precedence.
     fn content(
         &self,
         name: &str,

@@ -3,7 +3,8 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
-/// One word for a shell. The spawn refuses a NUL byte.
+/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because spawning rejects it
+/// later.
 pub(super) fn quoted(word: &OsStr) -> OsString {
     shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
 }

@@ -1,6 +1,7 @@
-//! The facts of one start of an Erlang node, and the command line that they result in.
+//! The values that differ for each start of an Erlang node, and the command line built from them.
 //!
-//! `post_process_args` runs once, before any of these facts is known. So their flags are inserted into its result.
+//! `post_process_args` runs only once, before these values are known. The flags for them are therefore inserted into
+//! the arguments that it returned.
 
 use std::ffi::{OsStr, OsString};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,19 +12,19 @@ use super::shell::quoted;
 use crate::api::options::EnvValue;
 use crate::process::client::SpawnRequest;
 
-/// The flags of a start follow these words. So they precede the flags of the user, which override them.
+/// The per-start flags are inserted after these arguments. They thus precede the user's flags, which can override them.
 pub(super) const ANCHOR: [&str; 2] = ["-user", "peer"];
 
-/// What the origin has found out and prepared for one start.
+/// The paths and settings that the origin has prepared for one start of an Erlang node.
 #[derive(Debug, Default)]
 pub(crate) struct Start {
-    /// The `erl` behind the shim of a version manager.
+    /// The real `erl` executable, if the `erl` command is a version manager's shim.
     pub(crate) erl: Option<PathBuf>,
-    /// The file of a crash dump, unless the user has chosen one.
+    /// The path for the node's crash dump. `None` if the user has chosen a path.
     pub(crate) dump: Option<PathBuf>,
-    /// `None` for standard I/O.
+    /// How the node connects back to its origin. `None` if it uses standard I/O.
     pub(crate) origin: Option<Origin>,
-    /// The directories with the modules of Elixir.
+    /// The directories that contain Elixir's modules.
     pub(crate) libraries: Vec<PathBuf>,
     pub(crate) release: ReleaseStart,
     pub(crate) name: Option<Name>,
@@ -33,18 +34,18 @@ pub(crate) struct Start {
 /// How the node finds its origin.
 #[derive(Debug)]
 pub(crate) enum Origin {
-    /// The addresses share one port.
+    /// The origin's TCP addresses, which all have the same port.
     Tcp(Vec<SocketAddr>),
     /// The encoded pid of the control process.
     Process(String),
 }
 
-/// What takes the place of the start script of a release. Empty without a release.
+/// The settings that replace a release's start script. Empty if the node does not run a release.
 #[derive(Debug, Default)]
 pub(crate) struct ReleaseStart {
-    /// The variables of the script. The option `env` overrides them.
+    /// The environment variables that the start script would set. The option `env` overrides them.
     pub(crate) defaults: Vec<(&'static str, OsString)>,
-    /// The variables of `env.sh`.
+    /// The environment variables that `env.sh` exports.
     pub(crate) exported: Vec<(String, OsString)>,
     /// The node's copies of `vm.args` and `sys.config`.
     pub(crate) vm_args: Option<PathBuf>,
@@ -54,10 +55,11 @@ pub(crate) struct ReleaseStart {
 
 #[derive(Debug)]
 pub(crate) struct Name {
-    /// `name` or `name@host`.
+    /// The node name, as `name` or `name@host`.
     pub(crate) text: String,
     pub(crate) is_long: bool,
-    /// Whether a flag keeps the node on loopback, unless the user has one. Another machine cannot read our files.
+    /// Whether to add a flag that binds the node to loopback, unless the user's flags choose an interface. A flag is
+    /// needed because a node on another machine cannot read a local configuration file.
     pub(crate) needs_loopback_flag: bool,
 }
 
@@ -65,11 +67,11 @@ pub(crate) struct Name {
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) epmd_port: u16,
-    /// A file with [`interface_config`].
+    /// The path of a file that contains the output of [`interface_config`].
     pub(crate) interface: Option<PathBuf>,
     /// The directory with `.erlang.cookie`.
     pub(crate) cookie_home: PathBuf,
-    /// `HOME` in the option `env`.
+    /// The value of `HOME` in the option `env`, if the user has set it.
     pub(crate) home: Option<OsString>,
 }
 
@@ -79,7 +81,7 @@ pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
 }
 
 impl Start {
-    /// The process to spawn. `base` is the request that the options result in.
+    /// Builds the spawn request for this start. `base` is the request built from the options alone.
     pub(crate) fn request(&self, base: &SpawnRequest) -> SpawnRequest {
         SpawnRequest {
             program: self.erl.as_ref().unwrap_or(&base.program).clone(),
@@ -93,7 +95,8 @@ impl Start {
         let mut all = Vec::new();
         let mut add = |words: &[&dyn AsRef<OsStr>]| all.extend(words.iter().map(|word| word.as_ref().to_owned()));
         let (cluster, release) = (self.cluster.as_ref(), &self.release);
-        // `erl` looks for the cookie in the home that it has before `-env`.
+        // Set the user's `HOME` with `-env`. `erl` looks for the cookie in the `HOME` that it was started with, before
+        // `-env` takes effect.
         if let Some(home) = cluster.and_then(|cluster| cluster.home.as_ref()) {
             add(&[&"-env", &"HOME", home]);
         }
@@ -105,7 +108,7 @@ impl Start {
         }
         if let Some(cluster) = cluster {
             add(&[&"-start_epmd", &"false"]);
-            // It is the first file, so that all configuration of the user overrides it.
+            // Pass this as the first configuration file, so that all of the user's configuration overrides it.
             cluster.interface.iter().for_each(|file| add(&[&"-config", file]));
         }
         release.system_libraries.iter().for_each(|directory| add(&[&"-boot_var", &"SYSTEM_LIB_DIR", directory]));
@@ -126,7 +129,7 @@ impl Start {
         all
     }
 
-    /// The changes of the environment. Of two values, the later one counts.
+    /// Returns the changes to the node's environment. If a variable appears twice, the later value wins.
     fn variables(&self, given: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
         let set = |name: &str, value: &dyn AsRef<OsStr>| (name.into(), EnvValue::Set(value.as_ref().to_owned()));
         let release = &self.release;
@@ -142,13 +145,13 @@ impl Start {
     }
 }
 
-/// The arguments with `flags` behind [`ANCHOR`], or at their end if `post_process_args` has removed it.
+/// Returns `args` with `flags` inserted after [`ANCHOR`], or appended if `post_process_args` has removed the anchor.
 fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
     if let Some(at) = args.windows(ANCHOR.len()).position(|words| words == ANCHOR) {
         let (before, after) = args.split_at(at + ANCHOR.len());
         return [before, &flags, after].concat();
     }
-    // `post_process_args` may have joined the arguments for a shell.
+    // `post_process_args` may have joined the arguments into one shell command, so also search inside each argument.
     let (mut args, joined) = (args.to_vec(), ANCHOR.join(" "));
     for line in &mut args {
         if let Some(at) = line.as_bytes().windows(joined.len()).position(|text| text == joined.as_bytes()) {

@@ -1,10 +1,10 @@
-//! The environment of an Erlang node: that of this process, with changes.
+//! The environment of an Erlang node, which is this process's environment with the configured changes applied.
 
 use std::ffi::OsString;
 
 use crate::api::options::EnvValue;
 
-/// The value that the node sees.
+/// Returns the value that the environment variable `name` will have in the node.
 pub(crate) fn variable(changes: &[(OsString, EnvValue)], name: &str) -> Option<OsString> {
     match changes.iter().rfind(|(changed, _)| changed == name) {
         Some((_, EnvValue::Set(value))) => Some(value.clone()),

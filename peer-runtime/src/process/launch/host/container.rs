@@ -18,18 +18,19 @@ pub(super) fn check(host: &Host) -> Result<(), String> {
     )
 }
 
-/// `folder` has the portable copy of this executable.
+/// Builds the arguments of the `run` command. `folder` contains the portable copy of this executable.
 pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: &str) -> Vec<OsString> {
     let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"].map(Into::into).into();
     args.extend([format!("--label=peer={peer}").into(), format!("--name={name}").into()]);
-    // The engine refuses a host name for a container that shares one.
+    // Do not set a host name if the container shares another container's, because the engine would reject it.
     let joins = flags::values(host, &["--network", "--net"]).iter().any(|network| network.starts_with("container:"));
     if !joins && !flags::has(host, &["--uts", "--pod"]) {
-        // A network resolves the names of containers. A host name has at most 63 bytes.
+        // Use the container's name as its host name, since container networks resolve container names. A host name is
+        // limited to 63 bytes.
         let chosen = flags::values(host, &["--name"]).pop().filter(|chosen| chosen.len() < 64);
         args.push(format!("--hostname={}", chosen.unwrap_or(name)).into());
     }
-    // The last value of a flag counts.
+    // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
     args.push(format!("--label=peer.host={name}").into());
     args.push(format!("--tmpfs={SPARE_DIRECTORY}:exec,mode=1777").into());
@@ -38,7 +39,8 @@ pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: 
     if os::libraries().is_empty() {
         args.extend([format!("--entrypoint={executable}").into(), image.into()]);
     } else {
-        // `--env` would replace the library path of the image.
+        // Pass the library path to the loader as an argument, because `--env` would overwrite the image's own library
+        // path.
         args.extend([format!("--entrypoint={PORTABLE}/{LOADER}").into(), image.into()]);
         args.extend(["--library-path", PORTABLE, &executable].map(OsString::from));
     }
@@ -48,9 +50,10 @@ pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: 
 
 fn mount(folder: &Path, has_selinux: bool) -> OsString {
     let (before, after) = match has_selinux {
-        // Docker labels the files only with `--volume`.
+        // Use `--volume`, because Docker relabels files for SELinux only with that flag.
         true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
-        // This fails clearly if the daemon does not see the folder. In quotes, since commas separate the fields.
+        // `--mount` gives a clear error if the daemon cannot see the folder. The path is quoted because commas separate
+        // the fields.
         false => (format!("--mount=type=bind,readonly,target={PORTABLE},\"source="), "\"".to_owned()),
     };
     [before.as_ref(), folder.as_os_str(), after.as_ref()].into_iter().collect()

@@ -2,8 +2,8 @@
 
 use crate::api::options::Host;
 
-/// The values of a flag with one of these names: `--name=V`, `--name V`, `-nV` or `-n V`. The value of a switch is
-/// whatever follows it.
+/// Returns the values of the flags with any of these names, in the forms `--name=V`, `--name V`, `-nV` and `-n V`. For
+/// a flag that takes no value, the next argument is returned as its value.
 pub(super) fn values<'a>(host: &'a Host, names: &[&str]) -> Vec<&'a str> {
     let word = |at: usize| host.args.get(at).and_then(|word| word.to_str()).unwrap_or_default();
     let value = |at: usize, name: &str| match word(at).strip_prefix(name)? {
@@ -17,7 +17,7 @@ pub(super) fn has(host: &Host, names: &[&str]) -> bool {
     !values(host, names).is_empty()
 }
 
-/// Refuses each of these flags by its name.
+/// Returns an error that names the flag if the user's arguments contain any of these flags.
 pub(super) fn refuse(host: &Host, names: &[&str], why: &str) -> Result<(), String> {
     names.iter().find(|name| has(host, &[name])).map_or(Ok(()), |name| Err(format!("remove `{name}`: {why}")))
 }

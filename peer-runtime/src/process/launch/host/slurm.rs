@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use super::flags;
 use crate::api::options::Host;
 
-/// These variables would change or redirect the streams that are the connection to the job.
+/// The variables to unset for `srun`. They would alter or redirect the standard streams, which carry the connection to
+/// the job.
 pub(super) const UNSET: [&str; 4] = ["SLURM_LABELIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE", "SLURM_STDERRMODE"];
 
 pub(super) fn check(host: &Host) -> Result<(), String> {
@@ -19,14 +20,15 @@ pub(super) fn check(host: &Host) -> Result<(), String> {
 }
 
 pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
-    // Without `--unbuffered`, it passes on whole lines only.
+    // Without `--unbuffered`, `srun` forwards only complete lines.
     let mut args: Vec<OsString> =
         ["--unbuffered", "--nodes=1", "--ntasks=1", "--job-name", name].map(Into::into).into();
-    // In an allocation, the first step would take all processors. `srun` refuses both flags together.
+    // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects `--overlap` together
+    // with `--exclusive`.
     if !flags::has(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
         args.push("--overlap".into());
     }
-    // The last value of a flag counts.
+    // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
     args.extend(["sh", "-c", script].map(OsString::from));
     args
