@@ -1,8 +1,9 @@
 //! Plain `#[test]` and `#[tokio::test]` functions, which libtest runs itself.
 //!
-//! Libtest gives each test a thread, and joins it before it prints the result. So a test gets its scope when its thread first
-//! asks for one, and a thread-local ends that scope. Libtest does not tell its verdict: a panic is reported at once, where
-//! libtest captures it, and `ending` decides the rest by the exit status.
+//! Libtest runs each test on its own thread, and joins the thread before it prints the result. So a test's scope is
+//! created when its thread first asks for one, and a thread-local destructor ends the scope. Libtest does not expose
+//! its verdict. Therefore a panic is reported immediately, while libtest still captures the output, and `ending` infers
+//! the other results from the exit status of the process.
 
 pub(super) mod conclusion;
 pub(super) mod ended;
@@ -27,17 +28,18 @@ use crate::scope::{self, Scope};
 
 thread_local! {
     static TEST: RefCell<Option<PlainTest>> = const { RefCell::new(None) };
-    /// Whether the role of this thread is known.
+    /// Whether it has already been determined if this thread runs a plain test.
     static IS_KNOWN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the scope of the plain test that runs on the calling thread. The first call begins it.
+/// Returns the scope of the plain test that runs on the calling thread. The first call on that thread creates the
+/// scope.
 pub(crate) fn scope() -> Option<Scope> {
     if !IS_KNOWN.replace(true) {
         match thread::role() {
             Role::Test(name) => {
                 watch();
-                // Fails if the thread is ending.
+                // `try_with` fails only if the thread is exiting.
                 let _ = TEST.try_with(|test| test.replace(Some(PlainTest::begin(name))));
             }
             Role::Helper => watch(),
@@ -47,7 +49,8 @@ pub(crate) fn scope() -> Option<Scope> {
     with_test(|test| test.scope().clone())
 }
 
-/// Keeps the calling thread from becoming a plain test until it is dropped. Libtest runs a `#[peer_test]` on such a thread, too.
+/// A guard that prevents the calling thread from being treated as a plain test. It is needed because libtest runs a
+/// `#[peer_test]` on the same kind of thread.
 pub(super) struct NotPlain {
     was_known: bool,
 }
@@ -68,7 +71,7 @@ fn with_test<T>(act: impl FnOnce(&mut PlainTest) -> T) -> Option<T> {
     TEST.try_with(|test| test.try_borrow_mut().ok()?.as_mut().map(act)).ok().flatten()
 }
 
-/// Watches the failures of all tests that libtest runs in this process, and its exit.
+/// Installs the handlers that observe test failures and process exit when libtest runs the tests.
 pub(super) fn watch() {
     static WATCHED: Once = Once::new();
     WATCHED.call_once(|| {
@@ -77,13 +80,14 @@ pub(super) fn watch() {
         failure::observe(settle);
         failure::read_when_printed(returned);
     });
-    // A thread that is panicking cannot change the hook.
+    // A thread that is panicking cannot change the panic hook.
     if !std::thread::panicking() {
         panic::record_panics(PanicOutput::Capture(panicked));
     }
 }
 
-/// A test may use a shared server by its port alone. So a failure begins the scope of a test that has none yet.
+/// Called when a test fails. Creates a scope for a test that has none yet, because the test may have used a shared
+/// server through its port alone.
 fn settle() {
     if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
@@ -91,16 +95,18 @@ fn settle() {
     scope::settle_test();
 }
 
-/// Always returns false: the previous hook prints the panic, and libtest captures its output.
+/// Handles a panic. Always returns false, so that the previous panic hook prints the panic and libtest captures that
+/// output.
 fn panicked(record: &Record) -> bool {
     let (message, location) = (record.message.clone(), Some(record.location.clone()));
     let problem = Problem::Panicked(PanicProblem { message, at: Some(SystemTime::now()), location, recorded: None });
     let is_test = with_test(|test| test.panicked(problem)).is_some();
-    // The thread of a `#[peer_test]` has a scope, and that test tells its verdict itself.
+    // Leave out the threads of a `#[peer_test]`, which have entered a scope: such a test reports its own verdict.
     if is_test || !scope::has_entered() && matches!(thread::role(), Role::Test(_)) {
         ending::test_failed();
     }
-    // The report of a `#[peer_test]` follows the message of the panic, which may have a long backtrace.
+    // Print the crash now, because the report of a `#[peer_test]` only comes after the panic message, which may have a
+    // long backtrace.
     if !is_test && let Some(crash) = scope::unknown_crash() {
         report::print_captured(&crash.to_string());
     }
@@ -109,7 +115,8 @@ fn panicked(record: &Record) -> bool {
 
 fn returned(failure: &Failure) {
     with_test(|test| {
-        // The test itself may log a failure that it has handled.
+        // Count the failure only if it is printed as the test's result. The test may also log a failure that it has
+        // handled.
         if thread::prints_result() {
             test.may_have_failed(Problem::Returned(BodyError::of_failure(failure)));
         }

@@ -1,4 +1,4 @@
-//! Shows on SIGQUIT where the nodes of all running tests are. The run goes on.
+//! On SIGQUIT, prints the stacks of the nodes of all running tests. The run continues afterwards.
 
 use std::sync::Once;
 
@@ -8,7 +8,7 @@ use super::report;
 use crate::util::io_thread;
 use crate::util::threads;
 
-/// Watches the signal from now on. Without it, the signal ends the process.
+/// Installs the SIGQUIT handler. Without the handler, the signal terminates the process.
 pub(super) fn watch() {
     static WATCHED: Once = Once::new();
     WATCHED.call_once(|| {
@@ -16,7 +16,8 @@ pub(super) fn watch() {
         let Ok(mut quit) = signal(SignalKind::quit()) else { return };
         io_thread::spawn(async move {
             while quit.recv().await.is_some() {
-                // This is slow, and must not block the I/O thread. Without a thread, there is no report.
+                // Capturing stacks is slow, so do it off the I/O thread. If no thread can be started, nothing is
+                // printed.
                 let _ = threads::spawn("peer-stacks", report::print_running);
             }
         });

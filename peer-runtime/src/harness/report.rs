@@ -1,7 +1,7 @@
 //! Reports for people and for programs. No other module of the harness prints.
 //!
-//! Under `peer::main!()` one thread receives the events of the run and owns all reporters ([`start`]). Under stock
-//! libtest the thread of the test prints them ([`Libtest`]).
+//! Under `peer::main!()`, one thread receives the events of the run and owns all reporters ([`start`]). Under stock
+//! libtest, each test's own thread prints the events ([`Libtest`]).
 
 #[cfg(feature = "harness")]
 mod bundle;

@@ -1,4 +1,4 @@
-//! The shell command that runs one test of this executable again, with the runner of this run.
+//! Builds the shell command that reruns one test of this executable with the current test runner.
 
 use std::env;
 
@@ -7,7 +7,7 @@ use super::runner;
 use crate::util::cargo::{self, Build};
 use crate::util::{name, setting};
 
-/// The variables that change what a test does. The command repeats those that are set.
+/// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
 const VARIABLES: [&str; 4] = ["PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];
 
 /// Whether a test has `#[ignore]`.
@@ -23,14 +23,16 @@ impl Ignored {
         if test.ignore.is_some() { Self::Yes } else { Self::No }
     }
 
-    /// For a plain test, only the arguments of the run tell.
+    /// Infers from the command line whether a plain test may be ignored, because its attributes are not visible to this
+    /// crate.
     pub(crate) fn of_plain_test() -> Self {
         let is_included = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
         if is_included { Self::Perhaps } else { Self::No }
     }
 }
 
-/// The command of [`command`], after the variables of this run. `seed` is that of the faults of the test.
+/// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the seed of the test's
+/// faults.
 pub(crate) fn with_variables(test: &str, ignored: Ignored, seed: Option<u64>) -> Option<String> {
     let seed = ("PEER_SEED", seed.map(|seed| seed.to_string()).or_else(|| setting::text("PEER_SEED")));
     let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, setting::text(name))));
@@ -39,23 +41,25 @@ pub(crate) fn with_variables(test: &str, ignored: Ignored, seed: Option<u64>) ->
     Some(variables + &command(test, ignored)?)
 }
 
-/// `None` if cargo or nextest runs this executable, but the arguments that select it are unknown.
+/// Returns the command that reruns `test`. Returns `None` if cargo or nextest runs this executable, but the arguments
+/// that select the executable are unknown.
 pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     let own = name::own_path();
     let Some(package) = setting::text("CARGO_PKG_NAME") else { return Some(directly(test, ignored)) };
     match cargo::build_of_test(&own) {
-        // Another test has started this executable, and has passed on its own variables.
+        // The package does not match, so another test has started this executable and passed on its own environment.
         Some(build) if build.package != package => Some(directly(test, ignored)),
         Some(build) if runner::is_nextest() => {
             Some(by_nextest(&build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
         }
         Some(build) => Some(by_cargo(&build, test, ignored)),
-        // It is a program of `cargo run`, or this process has no descriptor left. The executable of a doctest is in no profile.
+        // Either `cargo run` started this executable, or this process has run out of descriptors. A doctest gets no
+        // command, because its executable is outside cargo's profile directories.
         None => (!runner::is_nextest() && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored)),
     }
 }
 
-/// The command that starts this executable itself.
+/// The command that runs this executable directly, without cargo or nextest.
 pub(crate) fn directly(test: &str, ignored: Ignored) -> String {
     line(std::iter::once(&*name::own_path().to_string_lossy()).chain(filter(test, ignored)))
 }
@@ -78,11 +82,12 @@ fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored
     words
         .extend(profile.filter(|profile| *profile != "default").into_iter().flat_map(|profile| ["--profile", profile]));
     words.extend((ignored != Ignored::No).then_some(["--run-ignored", "all"]).into_iter().flatten());
-    // The path of a function has no character that a filterset must escape.
+    // A function path contains no character that needs escaping in a nextest filterset.
     line(words.into_iter().chain(["-E", &format!("test(={test})")]))
 }
 
-/// The flags that select the executable. The runners have different names for the flag of cargo's profile.
+/// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile, which cargo and
+/// nextest spell differently.
 fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
     let profile = match &*build.profile {
         "debug" => Vec::new(),
@@ -96,7 +101,8 @@ fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
     words.map(quoted).collect::<Vec<_>>().join(" ")
 }
 
-/// Quotes a word for a shell. Neither a path nor a variable can contain the NUL that would fail.
+/// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an environment
+/// variable.
 fn quoted(word: &str) -> String {
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }

@@ -1,5 +1,5 @@
-//! The tests and hooks that run in this process. If the process exits, the report names them. SIGQUIT shows where their
-//! nodes are.
+//! The list of tests and hooks that are running in this process. It is used to name them if the process exits, and to
+//! show their nodes' stacks on SIGQUIT.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::util::mutex::Mutex;
 /// The path of each test and hook, and its newest attempt.
 static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());
 
-/// Keeps a test or a hook in the list until it is dropped.
+/// A guard that removes a test or a hook from the list when it is dropped.
 pub(crate) struct Registration(String);
 
 /// Registers a test or a hook by its path.
@@ -18,7 +18,7 @@ pub(crate) fn register(name: &str) -> Registration {
     Registration(name.to_owned())
 }
 
-/// Adds an attempt to the test or hook that is registered by its name.
+/// Records `running` as the latest attempt of the registered test or hook with the same name.
 pub(crate) fn set_attempt(running: &Arc<Running>) {
     if let Some((_, attempt)) = ALL.lock().iter_mut().find(|(name, _)| *name == running.name) {
         *attempt = Some(Arc::clone(running));
@@ -30,7 +30,7 @@ pub(crate) fn names() -> Vec<String> {
     ALL.lock().iter().map(|(name, _)| name.clone()).collect()
 }
 
-/// Their attempts, in the same order.
+/// The latest attempts of all running tests and hooks, in the order in which the tests and hooks started.
 #[cfg(feature = "harness")]
 pub(crate) fn attempts() -> Vec<Arc<Running>> {
     ALL.lock().iter().filter_map(|(_, attempt)| attempt.clone()).collect()
@@ -40,7 +40,7 @@ impl Drop for Registration {
     fn drop(&mut self) {
         let mut all = ALL.lock();
         let ended = all.iter().position(|(name, _)| *name == self.0).map(|at| all.remove(at));
-        // The attempt is dropped without the lock.
+        // Release the lock before dropping the attempt.
         drop(all);
         drop(ended);
     }

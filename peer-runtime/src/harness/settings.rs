@@ -1,4 +1,4 @@
-//! Numbers that the command line or the environment sets.
+//! Numeric settings from the command line or the environment.
 //!
 //! An invalid value is an error: a typo must not lift a limit.
 
@@ -14,14 +14,15 @@ pub(crate) struct Settings {
     pub(crate) jobs: Option<u32>,
     /// How many nodes of this run may run at once.
     pub(crate) threads: Option<u32>,
-    /// The seed of random orders.
+    /// The seed for shuffling.
     pub(crate) seed: Option<u64>,
-    /// Multiplies every time limit: Common Test's `multiply_timetraps`.
+    /// The factor by which every time limit is multiplied, like Common Test's `multiply_timetraps`.
     pub(crate) factor: Option<f64>,
 }
 
 impl Settings {
-    /// Reads missing settings from the environment. The error has a sentence for each invalid variable.
+    /// Reads the settings that are not set yet from the environment. An error holds one message for each invalid
+    /// variable.
     pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
         let jobs = |text: &str| setting::number(text, 1..=slots::MOST);
         let threads = |text: &str| setting::number(text, 1..=u32::MAX);
@@ -40,7 +41,7 @@ impl Settings {
     }
 }
 
-/// Returns `set`, or else the number in the variable `name`.
+/// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any error to `problems`.
 fn read<N>(
     set: Option<N>,
     name: &str,

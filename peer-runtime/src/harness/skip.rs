@@ -1,4 +1,4 @@
-//! What a test calls to skip itself, or to add a comment to its report.
+//! Functions with which a test skips itself, or adds a comment to its report.
 
 use std::panic::resume_unwind;
 
@@ -10,13 +10,16 @@ use crate::origin::Peer;
 use crate::scope;
 use crate::util::truncate;
 
-/// Skips the test or the init that calls it, for the reason `why`; Common Test's `{skip, Reason}`.
+/// Skips the calling test or init hook, for the reason `why`. It corresponds to `{skip, Reason}` in Common Test.
 ///
-/// It unwinds like a panic, without a message. Call it on the thread of the test, or in a task whose panic the test
-/// passes on with [`resume_unwind`]. Elsewhere it has no effect, and the report of a failed test says so. A skip does
-/// not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If an init skips, everything below
-/// it is skipped. Stock libtest and nextest cannot skip: there the test passes, and a line on standard error has the
-/// reason. A reason longer than 64 KiB loses its middle.
+/// This function unwinds like a panic, but prints no message. Call it on the test's thread, or in a task whose panic
+/// the test propagates with [`resume_unwind`]. Anywhere else it does not skip the test; if the test fails, its report
+/// mentions the ineffective call.
+///
+/// A skip does not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If an init hook skips,
+/// all tests that it would have prepared are skipped. Stock libtest and nextest cannot skip a running test: under them
+/// the test passes, and the reason is printed on standard error. A reason longer than 64 KiB is truncated in the
+/// middle.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -52,12 +55,15 @@ pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output 
     }
 }
 
-/// Adds a line to the report of the test that calls it; Common Test's `ct:comment/1`. JSON and JUnit reports always
-/// contain it. The text report contains it only if the test fails. A hook around a test comments on that test. A hook
-/// of a group or of the suite comments on itself, and only a failed hook is reported.
+/// Adds a comment line to the report of the calling test. It corresponds to `ct:comment/1` in Common Test.
 ///
-/// In a body that runs [everywhere](crate::Rank) the line names the rank. Outside of tests and hooks the line is
-/// dropped. A text longer than 64 KiB loses its middle. A test keeps the last MiB of its comments.
+/// JSON and JUnit reports always contain the comment. The text report contains it only if the test fails. A comment
+/// from a per-test hook is added to that test's report. A comment from a group hook or a suite hook is added to the
+/// hook's own report, which is shown only if the hook fails.
+///
+/// In a body that runs [everywhere](crate::Rank), the comment is prefixed with the rank. Outside of tests and hooks,
+/// the comment is discarded. A text longer than 64 KiB is truncated in the middle. Only the last MiB of a test's
+/// comments is kept.
 ///
 /// ```no_run
 /// use peer::prelude::*;

@@ -21,7 +21,7 @@ use crate::util::name;
 #[cfg(feature = "harness")]
 mod termination;
 
-/// The mistakes in the declarations of this executable, in a sentence each.
+/// One error message for each mistake in this executable's declarations.
 static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
 
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
@@ -42,7 +42,8 @@ pub fn run_test(module: &str, name: &str) {
     let plan = Branch::suite(&[test]);
     let settings = match check(&plan) {
         Ok(settings) => settings,
-        // `#[should_panic]` would accept a panic. Without one, libtest fails the test.
+        // Return instead of panicking: `#[should_panic]` would accept a panic, whereas libtest fails such a test if it
+        // returns.
         Err(why) if test.should_panic != ShouldPanic::No => return report::problems(&[why]),
         Err(why) => panic!("peer: {why}"),
     };
@@ -77,10 +78,11 @@ fn run_and_report(
         let run = move || run::run(plan, options, cancel, &sink);
         let scheduler = thread::Builder::new().name("scheduler".to_owned()).spawn_scoped(threads, run);
         let scheduler = scheduler.map_err(|error| format!("cannot start a thread for the test: {error}"))?;
-        // Reports run on this thread, because libtest captures its output.
+        // Print the reports on this thread, because libtest captures this thread's output.
         while let Ok(event) = events.next(Duration::MAX) {
             let Some(event) = event else { continue };
-            // An abandoned thread keeps its sink, so the channel may stay open after the run.
+            // Stop at `RunFinished`: an abandoned thread keeps its event sink, so the channel may stay open after the
+            // run.
             let is_last = matches!(event, Event::RunFinished(_));
             if let Event::UnitFinished(finished) = &event {
                 deciding = Deciding::choose(deciding, Deciding::of(finished));
@@ -111,7 +113,8 @@ impl Deciding {
         Self {
             verdict: finished.verdict.clone(),
             is_test,
-            // Libtest compares the panic of the test, not that of a hook around it.
+            // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a panic of a
+            // hook.
             panic: problem.filter(|_| is_test).and_then(|problem| problem.panic_message()).map(str::to_owned),
         }
     }
@@ -126,7 +129,7 @@ impl Deciding {
     }
 }
 
-/// Returns the settings for a plan of one test, or the reason why it cannot run here.
+/// Returns the settings for running a single-test plan, or the reason why the test cannot run under this runner.
 fn check(plan: &Branch) -> Result<Settings, String> {
     if !PROBLEMS.is_empty() {
         return Err(PROBLEMS.join("\npeer: "));
@@ -138,7 +141,8 @@ fn check(plan: &Branch) -> Result<Settings, String> {
     if plan.any(&Branch::needs_plan) && !runner::is_process_per_test() {
         return Err(needs_main("has hooks or is a sequence"));
     }
-    // Libtest sets the number of threads and the order.
+    // Libtest controls the number of threads and the order, so preset these settings instead of reading them from the
+    // environment.
     let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
     settings.or_environment().map_err(|problems| problems.join("\npeer: "))
 }
@@ -152,7 +156,7 @@ fn needs_main(what: &str) -> String {
     )
 }
 
-/// Returns or panics, which libtest takes for the verdict. The reports are already printed.
+/// Passes the verdict to libtest, by either returning or panicking. The reports have already been printed.
 #[track_caller]
 fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
     let expected = match test.should_panic {
@@ -163,7 +167,8 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
     match (deciding, expected) {
         (Err(why), None) => panic!("peer: {why}"),
         (Err(why), Some(_)) => report::problems(&[why]),
-        // The test ran in no round or was skipped. Libtest has no such verdict, so it gets the panic that it expects.
+        // The test was skipped, or ran zero rounds. Libtest has no verdict for that, so raise the panic that it
+        // expects, and let the test pass.
         (Ok(deciding), Some(expected)) if deciding.as_ref().is_none_or(|deciding| deciding.verdict.is_skip()) => {
             resume_unwind(Box::new(expected))
         }

@@ -3,15 +3,15 @@
 use std::path::Path;
 
 pub(crate) struct Replay {
-    /// The name of the schedule in the bundle.
+    /// The file name of the fault schedule in the bundle.
     pub(crate) file: &'static str,
-    /// Runs the test.
+    /// The shell command that runs the test.
     pub(crate) command: String,
     pub(crate) can_shrink: bool,
 }
 
 impl Replay {
-    /// The lines for the report.
+    /// The replay instructions that the report prints.
     pub(crate) fn text(&self, bundle: &Path) -> String {
         let path = bundle.join(self.file).display().to_string();
         let shrink = if self.can_shrink { "\nto shrink the schedule, also set PEER_SHRINK=10m" } else { "" };

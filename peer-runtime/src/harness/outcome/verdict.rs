@@ -9,7 +9,7 @@ use crate::harness::declare::{ShouldPanic, Test};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Passed,
-    /// It passed on this attempt, after earlier ones failed.
+    /// The test passed on this attempt, after earlier attempts had failed.
     Flaky {
         attempt: u32,
     },
@@ -17,24 +17,24 @@ pub(crate) enum Verdict {
     TimedOut(Duration),
     /// A node could not boot, which is not the test's fault.
     Infrastructure,
-    /// It passed, but fails because its peers leaked processes.
+    /// The body passed, but the test fails because its peers leaked processes.
     Leaked,
-    /// It passed, but fails because linked peers crashed and it did not notice.
+    /// The body passed, but the test fails because linked peers crashed and the test did not notice.
     Crashed,
-    /// It has `#[ignore]` (the reason may be empty), or it called `peer::skip`.
+    /// The test has `#[ignore]`, or it called `peer::skip`. The string is the reason, which may be empty.
     Ignored(String),
-    /// It did not run, because something else failed.
+    /// The test did not run, because a hook or an earlier test failed.
     Skipped(SkippedBy),
     /// The run was interrupted before the test had ended.
     Interrupted,
 }
 
-/// What failed, so that a test did not run.
+/// The failure that prevented a test from running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SkippedBy {
-    /// A test or group before it in a sequence. Holds its name.
+    /// The test or group with this name failed earlier in the same sequence.
     Sequence(String),
-    /// An init above it. Holds its path.
+    /// The enclosing init hook with this path failed.
     Init(String),
 }
 
@@ -86,7 +86,7 @@ impl Verdict {
     }
 }
 
-/// Whether `test` passes if it ends with this problem, or with none.
+/// Whether `test` passes if its attempt ends with `problem`. This takes `#[should_panic]` into account.
 pub(crate) fn passes(test: &Test, problem: Option<&Problem>) -> bool {
     match (test.should_panic, problem) {
         (ShouldPanic::No, None) => true,

@@ -1,9 +1,10 @@
-//! Decides what became of a plain test. Libtest tells no verdict, but its exit status says whether any test has failed.
+//! Infers the result of a plain test. Libtest does not expose its verdicts, but its exit status shows whether any test
+//! has failed.
 
 /// What is known about a plain test when its process exits.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Facts {
-    /// It has panicked, or printed a `Failure`. That may be what it was meant to do.
+    /// Whether the test has panicked or printed a `Failure`. The test may have done so on purpose.
     pub(super) seems_failed: bool,
     pub(super) has_crash: bool,
     /// The process has run no other test.
@@ -14,9 +15,9 @@ pub(super) struct Facts {
 /// What is known about all tests of the process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Run {
-    /// Libtest has failed some test.
+    /// Whether libtest has failed at least one test.
     pub(crate) has_failed: bool,
-    /// Some test has shown a sign of failure.
+    /// Whether at least one test has shown a sign of failure, which would explain a failed run.
     pub(crate) is_explained: bool,
 }
 
@@ -24,13 +25,13 @@ pub(crate) struct Run {
 pub(super) enum Conclusion {
     Passed,
     Failed,
-    /// Only the crash of a peer is known to fail it.
+    /// The test is not known to have failed, but one of its peers crashed.
     Crashed,
-    /// It may be the test that has returned an error, so it keeps its directory.
+    /// The run failed for an unknown reason, and this test may have returned the error. Its directory is kept.
     Unknown,
 }
 
-/// Applies the first rule that fits.
+/// Infers the result of a test from the facts. The first matching rule wins.
 pub(super) fn judge(Facts { seems_failed, has_crash, is_alone, run }: Facts) -> Conclusion {
     match run {
         Run { has_failed: true, .. } if seems_failed => Conclusion::Failed,

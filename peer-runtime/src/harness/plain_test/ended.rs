@@ -1,4 +1,4 @@
-//! The plain tests whose threads have ended. Their evidence waits here until the process exits.
+//! Stores the evidence of finished plain tests until the process exits.
 
 use std::path::{Path, PathBuf};
 
@@ -11,19 +11,22 @@ use crate::harness::report::{self, PlainReport};
 use crate::scope::Scope;
 use crate::util::mutex::Mutex;
 
-/// How many bytes of files the tests without a sign of failure keep until the exit. Later ones remove theirs at once.
+/// The maximum total size, in bytes, of the directories that are kept until process exit for tests without a sign of
+/// failure. A directory that does not fit is removed at once.
 const UNDECIDED_BYTES: u64 = 256 << 20;
 
-/// How many directories of tests with an unknown verdict are named one by one.
+/// If more than this many tests have an unknown verdict, a single note names their parent directory instead of each
+/// test's directory.
 const NAMED: usize = 3;
 
 pub(super) struct Ended {
     pub(super) scope: Scope,
     /// Whether this process runs no other test.
     pub(super) is_alone: bool,
-    /// The reports that it has printed, oldest first.
+    /// The reports that have already been printed for the test, oldest first.
     pub(super) reports: Vec<PlainReport>,
-    /// Has a problem if the test seems to have failed after those reports.
+    /// The outcome of the test. Its `problem` is set if the test seems to have failed after the last entry of
+    /// `reports`.
     pub(super) outcome: AttemptOutcome,
     /// The crash that fails the run.
     pub(super) crash: Option<Problem>,
@@ -31,22 +34,22 @@ pub(super) struct Ended {
 
 struct Waiting {
     tests: Vec<Ended>,
-    /// What counts towards [`UNDECIDED_BYTES`].
+    /// The total size of the directories that count towards [`UNDECIDED_BYTES`].
     bytes: u64,
 }
 
 static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 0 });
 
-/// Keeps as much of a test as its conclusion can need.
+/// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
 pub(super) fn add(mut test: Ended) {
     let scope = test.scope.clone();
     let may_get_report = test.is_alone || test.outcome.problem.is_some() || test.crash.is_some();
-    // Only its peers know their directories on other hosts.
+    // A test that used other hosts keeps its peers, because only they know their directories on those hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
         return WAITING.lock().tests.push(test);
     }
     test.outcome = AttemptOutcome::default();
-    // The last call frees the output, which survivors still add to.
+    // Reading the output for the last time frees it. Do not free it while peers that outlive the test still add to it.
     let output = scope.output(&[], !scope.is_needed());
     if !test.seems_failed() {
         outputs::add(scope.name(), &output);
@@ -59,7 +62,8 @@ pub(super) fn add(mut test: Ended) {
     scope.forget_peers();
 }
 
-/// Counts a directory towards [`UNDECIDED_BYTES`], if it fits.
+/// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns whether the
+/// directory fits.
 fn reserve(directory: &Path) -> bool {
     let size = size_of_files(directory);
     let mut waiting = WAITING.lock();
@@ -77,7 +81,7 @@ fn size_of_files(directory: &Path) -> u64 {
     std::fs::read_dir(directory).into_iter().flatten().flatten().map(size).fold(0, u64::saturating_add)
 }
 
-/// Whether any of them has panicked or printed a `Failure`.
+/// Whether any finished plain test has panicked or printed a `Failure`.
 pub(crate) fn any_seems_failed() -> bool {
     WAITING.lock().tests.iter().any(Ended::seems_failed)
 }
@@ -109,7 +113,8 @@ impl Ended {
         !self.reports.is_empty() || self.outcome.problem.is_some()
     }
 
-    /// Returns its name and its directory if its verdict is unknown.
+    /// Decides the result of the test, and reports it or cleans up. Returns the test's name and directory if its
+    /// verdict is unknown.
     fn conclude(self, run: Run) -> Option<(String, PathBuf)> {
         let (seems_failed, scope) = (self.seems_failed(), self.scope.clone());
         let conclusion = judge(Facts { seems_failed, has_crash: self.crash.is_some(), is_alone: self.is_alone, run });
@@ -119,7 +124,7 @@ impl Ended {
         }
         let unknown = match (scope.clear(conclusion == Conclusion::Passed), conclusion) {
             (Ok(kept), Conclusion::Unknown) => kept,
-            // The report names the directory.
+            // Print no note, because the failure report already names the directory.
             (Ok(_), Conclusion::Failed | Conclusion::Crashed) => None,
             (cleared, _) => {
                 report::print_cleared(scope.name(), cleared);
@@ -137,7 +142,8 @@ impl Ended {
             Some(crash) if conclusion == Conclusion::Crashed => {
                 outcome = evidence::with_problem(&scope, outcome, crash)
             }
-            // Libtest may have hidden the report of a panic, and the crash may have come after it.
+            // Mention the crash separately: libtest may have hidden the panic report, and the crash may have happened
+            // after that report.
             Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
                 let error = BodyError::other("libtest has printed the reason".to_owned());

@@ -1,14 +1,17 @@
-//! Collects the outcome of a plain test, in the two steps of an attempt: at the failure, and when it is reported.
+//! Collects the outcome of a plain test. As for a `#[peer_test]`, there are two steps: a snapshot at the failure, and a
+//! diagnosis when the failure is reported.
 
 use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
 use crate::scope::{self, Scope};
 use crate::util::io_thread;
 
-/// The peers and the directory of the test now. After a `problem`, this takes their stacks.
+/// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also captures the peers'
+/// stacks.
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
     if problem.is_some() {
-        // A `#[peer_test]` is diagnosed when its scope has ended, but this report cannot wait for that.
+        // Wait for crashes that are in progress. A `#[peer_test]` is diagnosed after its scope has ended, but this
+        // report cannot wait that long.
         scope::settle_fully(scope);
         io_thread::handle().block_on(scope.finish_crashes());
     }
@@ -21,7 +24,7 @@ pub(super) fn is_worth_a_report(outcome: &AttemptOutcome) -> bool {
     outcome.peers.has_any() || outcome.directory.is_some() || !scope::stale_handles().is_empty()
 }
 
-/// Adds the files, the output and the first cause.
+/// Completes `outcome` with the nodes' files, their output and the first cause.
 pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOutcome {
     outcome.keep_files(scope);
     outcome.note_tracing();
@@ -35,7 +38,8 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
     outcome
 }
 
-/// Gives an outcome another problem, which became known after the test.
+/// Replaces the problem in `outcome` with one that became known after the test had ended, and diagnoses the new
+/// problem.
 pub(super) fn with_problem(scope: &Scope, outcome: AttemptOutcome, problem: Problem) -> AttemptOutcome {
     let AttemptOutcome { took, peers, directory, .. } = outcome;
     let (problem, failed_at) = (Some(problem), Some(scope.since() + took));

@@ -1,4 +1,5 @@
-//! The output of the peers of plain tests that show no sign of failure. One of them may have returned an error.
+//! Keeps the peer output of plain tests that show no sign of failure, because one of these tests may have returned an
+//! error.
 
 use std::fmt::Write;
 
@@ -8,14 +9,14 @@ use crate::scope::{self, Line};
 use crate::util::bounded_log::BoundedLog;
 use crate::util::mutex::Mutex;
 
-/// How many of the last lines of each test are kept.
+/// How many lines are kept from the end of each test's output.
 const LINES: usize = 1_000;
-/// How many bytes are kept in all: those of the newest tests.
+/// The maximum number of bytes that are kept in total. The output of the oldest tests is dropped first.
 const BYTES: usize = 16 << 20;
 
 const FILE: &str = "output-of-plain-tests.txt";
 
-/// A section of the file for each test.
+/// The contents of the output file, with one section for each test.
 static SECTIONS: Mutex<Option<BoundedLog<String>>> = Mutex::new(None);
 
 pub(super) fn add(test: &str, lines: &[Line]) {
@@ -32,7 +33,7 @@ pub(super) fn add(test: &str, lines: &[Line]) {
     SECTIONS.lock().get_or_insert_with(|| BoundedLog::new(BYTES)).push(section, bytes);
 }
 
-/// Writes them into the directory of the executable, and says so.
+/// Writes the kept output to a file in the executable's private directory, and prints a note with the file's path.
 pub(super) fn write() {
     let Some((sections, _)) = SECTIONS.lock().take().map(|mut sections| sections.take()) else { return };
     let written = scope::priv_dir().map_err(std::io::Error::other).and_then(|directory| {

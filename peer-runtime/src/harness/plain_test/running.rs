@@ -16,32 +16,34 @@ use crate::stacks::Watch;
 use crate::util::mutex::Mutex;
 use crate::util::{io_thread, threads};
 
-/// How many panics of one test are reported at once. A test that catches its panics may have any number of them.
+/// The maximum number of panics per test that are reported immediately. A test that catches its panics may panic any
+/// number of times.
 const REPORTS: usize = 3;
 
 pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
-    /// The reports of its panics, oldest first.
+    /// The reports of the test's panics, oldest first.
     reports: Vec<PlainReport>,
-    /// Its newest failure, unless that is reported.
+    /// The test's most recent failure, if it has not been reported yet.
     unreported: Option<Problem>,
     watch: Option<Watch>,
-    /// A forked child has a copy of this thread, but not the threads that serve the peers.
+    /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
+    /// that serve the peers.
     pid: u32,
 }
 
-/// What a peer with `PeerDown::Crash` takes down.
+/// The state through which a peer with `PeerDown::Crash` ends the test's scope when the peer goes down.
 #[derive(Default)]
 struct Link {
-    /// `None` after the test.
+    /// The test's scope. `None` once the test has ended.
     scope: Option<Scope>,
-    /// The first such peer that went down.
+    /// The exit report of the first linked peer that went down.
     crash: Option<String>,
 }
 
 impl PlainTest {
-    /// Begins the test `name`. The calling thread belongs to it from now on.
+    /// Begins the test `name`, and makes the calling thread enter the test's scope permanently.
     pub(super) fn begin(name: String) -> Self {
         let show = Libtest::default().is_live().then(|| report::live_sink().show(&name));
         let link = Arc::<Mutex<Link>>::default();
@@ -61,7 +63,7 @@ impl PlainTest {
         &self.scope
     }
 
-    /// Reports a panic of the test's thread before that unwinds, while the peers still run.
+    /// Reports a panic on the test's thread. This happens before the thread unwinds, while the peers are still running.
     pub(super) fn panicked(&mut self, problem: Problem) {
         if self.reports.len() == REPORTS || self.pid != std::process::id() {
             return self.may_have_failed(problem);
@@ -84,7 +86,8 @@ impl PlainTest {
     }
 }
 
-/// Nothing can stop the thread of a plain test. But once its scope has ended, whatever it waits for fails.
+/// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be stopped, but its waits
+/// fail once the scope has ended.
 fn take_down(link: &Mutex<Link>, test: &str, report: String) {
     report::live_sink().note(test, Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
     ending::fail_run();
@@ -98,14 +101,15 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
 impl Drop for PlainTest {
     fn drop(&mut self) {
         if self.pid != std::process::id() {
-            // Dropping it would take a lock of the I/O thread.
+            // In a forked child, leak the watch: dropping it would acquire a lock of the I/O thread, which does not
+            // exist here.
             let _leaked = std::mem::ManuallyDrop::new(self.watch.take());
             return;
         }
         ending::plain_test_ended(&self.scope);
         let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
         let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
-        // The other locals of this thread may be gone, and tokio needs them.
+        // Finish on a new thread: tokio needs thread-locals, and this thread's may already have been destroyed.
         threads::run_apart("peer-test-end", move || ended::add(end(scope, &link, reports, problem)));
     }
 }

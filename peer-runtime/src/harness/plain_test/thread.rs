@@ -1,27 +1,28 @@
 //! Recognises the thread on which libtest runs a test.
 //!
-//! Libtest names that thread after the test, but any thread can have such a name. So its callers decide.
+//! Libtest names that thread after the test, but any thread can have such a name. So this module also looks for
+//! libtest's functions on the thread's call stack.
 
 use std::sync::LazyLock;
 
 use crate::harness::declare::is_test_executable;
 use crate::os::thread::{self, Functions};
 
-/// The function through which libtest calls every test, as the two mangling schemes spell it. It is never inlined, since
-/// backtraces end there.
+/// The symbol of the function through which libtest calls every test, in both mangling schemes. The function is never
+/// inlined, because it marks the end of short backtraces.
 const CALLERS: [&str; 2] = ["4test28___rust_begin_short_backtrace", "4test28__rust_begin_short_backtrace"];
 
-/// `None` in an executable without symbols.
+/// The addresses of the libtest function that calls tests. `None` if the executable has no symbols.
 static LIBTEST: LazyLock<Option<Functions>> = LazyLock::new(|| {
     let newer = Functions::named(CALLERS[0])?;
     if newer.exist() || cfg!(target_os = "macos") { Some(newer) } else { Functions::named(CALLERS[1]) }
 });
 
-/// What a thread is.
+/// The role of a thread under libtest.
 pub(super) enum Role {
-    /// Libtest runs the test of this name on it.
+    /// Libtest runs the test with this name on the thread.
     Test(String),
-    /// Another thread of a process in which libtest runs.
+    /// The thread runs no test, but belongs to a process that runs libtest.
     Helper,
     Unknown,
 }
@@ -47,9 +48,10 @@ pub(super) fn role() -> Role {
     }
 }
 
-/// Whether the calling thread prints the error that its test has returned. In doubt it does.
+/// Whether the calling thread is currently printing the error that its test has returned. Returns true if that cannot
+/// be determined.
 pub(super) fn prints_result() -> bool {
-    // `Termination::report` is the only caller of this function of the standard library.
+    // In the standard library, only `Termination::report` calls `attempt_print_to_stderr`.
     static PRINT: LazyLock<Option<Functions>> = LazyLock::new(|| Functions::named("23attempt_print_to_stderr"));
     PRINT.as_ref().filter(|print| print.exist()).is_none_or(is_caller)
 }
@@ -58,12 +60,13 @@ fn is_caller(functions: &Functions) -> bool {
     thread::callers().into_iter().any(|address| functions.contain(address))
 }
 
-/// Whether the command line selects this test by its exact name, as nextest does. That saves the search for symbols.
+/// Whether the command line selects this test by its exact name, as nextest does. If so, no symbol lookup is needed.
 fn is_selected(name: &str) -> bool {
     selected().iter().any(|selected| selected == name)
 }
 
-/// Whether the command line selects this test and no other. Then the exit status of the process is its verdict.
+/// Whether the command line selects this test and no other. If so, the exit status of the process is the test's
+/// verdict.
 pub(super) fn is_alone(name: &str) -> bool {
     selected() == [name]
 }
@@ -72,7 +75,7 @@ fn selected() -> Vec<String> {
     exact_names(std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()))
 }
 
-/// The filters among libtest's arguments, if those have `--exact`.
+/// Returns the test filters in libtest's arguments if the arguments include `--exact`. Otherwise returns an empty list.
 fn exact_names(mut arguments: impl Iterator<Item = String>) -> Vec<String> {
     const WITH_VALUE: [&str; 7] =
         ["--logfile", "--test-threads", "--skip", "--color", "--format", "--shuffle-seed", "-Z"];

@@ -1,11 +1,12 @@
-//! Rejects misplaced hooks, weights without an init, and fixtures that no init returns.
+//! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and fixture parameters
+//! that no init hook provides.
 
 use super::tree::{Branch, Item};
 use crate::harness::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 use crate::protocol::registry::SourceLocation;
 use crate::scope::Nodes;
 
-/// Returns a sentence for each mistake in the declarations. `suite` is the plan of all of them.
+/// Returns an error message for each mistake in the declarations. `suite` must be the plan that contains all tests.
 pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     let mut problems = Vec::new();
     check_places(&mut problems);
@@ -14,7 +15,7 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     problems
 }
 
-/// Rejects functions that take a `Net` and would get none.
+/// Rejects tests and hooks that take a `Net` parameter but have no network.
 fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     if branch.group.network {
         return;
@@ -36,7 +37,7 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     }
 }
 
-/// Rejects hooks that are in no group, and two hooks for one moment.
+/// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or target.
 fn check_places(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
     hooks.sort_by_key(|hook| hook.place);
@@ -58,7 +59,8 @@ fn check_places(problems: &mut Vec<String>) {
     }
 }
 
-/// `provided` are the fixtures of the groups above. `per_test` are those of the hooks before each test.
+/// Checks the weight and the fixture parameters of a group, recursively. `provided` lists the fixtures of the enclosing
+/// groups. `per_test` lists the fixtures of their `init_per_testcase` hooks.
 fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems: &mut Vec<String>) {
     let (group, [init, _]) = (branch.group, branch.group.moments());
     if let (Some(weight), None) = (group.weight, branch.init) {

@@ -3,7 +3,8 @@
 /// Shuffles the items of one round of the group `name`; seed, name and round decide the order.
 pub(crate) fn shuffled<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
     let mut state = fnv1a(seed, name, round);
-    // Fisher-Yates, written here because a library may change how it shuffles.
+    // A Fisher-Yates shuffle. It is implemented here because a library could change its algorithm, and with it the
+    // order.
     for last in (1..items.len()).rev() {
         let at = split_mix(&mut state) % (last as u64 + 1);
         items.swap(last, at as usize);
@@ -18,7 +19,7 @@ fn split_mix(state: &mut u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// FNV-1a. Unlike the standard library's hash, it never changes.
+/// Hashes the arguments with FNV-1a. Unlike the standard library's hash, the result is the same in every Rust release.
 fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
     let bytes = seed.to_le_bytes().into_iter().chain(name.bytes()).chain(round.to_le_bytes());
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
@@ -28,7 +29,8 @@ fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
 mod tests {
     use super::*;
 
-    /// `PEER_SEED` promises this. If the test fails, seeds that users saved no longer repeat their orders.
+    /// `PEER_SEED` promises a stable order. If this test fails, the seeds that users have saved no longer reproduce
+    /// their orders.
     #[test]
     fn a_seed_repeats_its_order_in_every_release() {
         let mut items = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];

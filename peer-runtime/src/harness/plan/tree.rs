@@ -1,4 +1,4 @@
-//! The plan: which tests run in which groups, between which hooks, in the order of the sources.
+//! The plan as a tree: the groups with their hooks and tests, in source order.
 
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 use crate::protocol::registry::SourceLocation;
@@ -20,7 +20,7 @@ pub(crate) enum Item {
 }
 
 impl Branch {
-    /// Builds the suite with these tests alone.
+    /// Builds a suite that contains only `tests`, with their groups and hooks.
     pub(crate) fn suite(tests: &[&'static Test]) -> Self {
         let mut suite = Self::new(Group::suite());
         for test in tests {
@@ -64,7 +64,7 @@ impl Branch {
         self.items.sort_by_key(Item::place);
     }
 
-    /// All tests in it, in order.
+    /// All tests in this group and its nested groups, in order.
     pub(crate) fn tests(&self) -> Vec<&'static Test> {
         let tests = self.items.iter().flat_map(|item| match item {
             Item::Test(test) => vec![*test],
@@ -73,12 +73,12 @@ impl Branch {
         tests.collect()
     }
 
-    /// Its path within the crate; empty for the suite.
+    /// The group's path within the crate. Empty for the suite.
     pub(crate) fn name(&self) -> &'static str {
         self.group.module.split_once("::").map_or(self.group.module, |(_, module)| module)
     }
 
-    /// The hook that reports name for everything that the group owns.
+    /// The hook under whose name reports list the group's peers and problems: the init hook, or else the end hook.
     pub(crate) fn owner(&self) -> Option<&'static Hook> {
         self.init.or(self.end)
     }
@@ -88,7 +88,7 @@ impl Branch {
         holds(self) || self.items.iter().any(|item| matches!(item, Item::Group(inner) if inner.any(holds)))
     }
 
-    /// Whether it is a sequence or has hooks, which stock libtest does not support.
+    /// Whether the group is a sequence or has hooks. Stock libtest supports neither.
     pub(crate) fn needs_plan(&self) -> bool {
         self.group.sequence || [self.init, self.end, self.init_case, self.end_case].iter().any(Option::is_some)
     }

@@ -1,10 +1,10 @@
-//! How many slots of the budget of nodes a test or a group takes.
+//! Computes how many slots a test or a group occupies. Slots limit the number of nodes that run at once.
 
 use super::tree::{Branch, Item};
 use crate::harness::declare::Test;
 use crate::resources::slots;
 
-/// How many slots a test takes.
+/// How many slots a test occupies.
 pub(crate) fn weight(test: &Test) -> u32 {
     if test.exclusive { slots::ALONE } else { test.weight.unwrap_or(test.nodes).max(1) }
 }

@@ -24,20 +24,20 @@ use crate::scope::Line;
 use crate::util::setting;
 use crate::util::truncate;
 
-/// How much output a bundle has at most, in bytes: the newest lines.
+/// The maximum number of bytes of output in a bundle. The newest lines are kept.
 const OUTPUT: usize = 4 << 20;
-/// The longest headline in a list of failed tests, in bytes.
+/// The maximum length of a headline in a list of failed tests, in bytes.
 const HEADLINE: usize = 500;
 
 /// Writes the bundles of a run.
 #[derive(Default)]
 pub(super) struct Bundles {
-    /// The pages of the failed attempts of each test that is being retried.
+    /// For each test that is being retried, the bundle pages of its failed attempts.
     retried: HashMap<String, Vec<Option<PathBuf>>>,
 }
 
 impl Bundles {
-    /// Writes the bundle of an attempt that another one follows.
+    /// Writes the bundle of a failed attempt that will be retried.
     pub(super) fn retried(&mut self, finished: &Finished) {
         let pages = self.retried.entry(finished.name.clone()).or_default();
         let mut result = Rendered { attempt: pages.len() + 1, ..Rendered::of(finished) };
@@ -45,7 +45,8 @@ impl Bundles {
         pages.push(result.details.bundle);
     }
 
-    /// Renders a result with the pages of its attempts. If the last one failed, writes its bundle first.
+    /// Renders a result, with the bundle pages of its attempts. If the last attempt failed, writes that attempt's
+    /// bundle first.
     pub(super) fn rendered<'a>(&mut self, finished: &'a Finished) -> Rendered<'a> {
         let mut result = Rendered::of(finished);
         let pages = self.retried.remove(&finished.name).unwrap_or_default();
@@ -60,7 +61,7 @@ impl Bundles {
     }
 }
 
-/// Writes a bundle for each running attempt of a process that exits, for the reason `why`.
+/// Writes a bundle for each attempt that is still running when the process exits. `why` is reported as the failure.
 pub(super) fn of_exit(why: &str) {
     for running in running::attempts() {
         let scope = &running.scope;
@@ -83,11 +84,13 @@ pub(super) fn of_exit(why: &str) {
     }
 }
 
-/// Writes the bundle of a failure, and lists the attempt. Returns what could not be written.
+/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a message for each write
+/// error.
 fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
     let finished = result.finished;
     let fails = finished.verdict.fails();
-    // Libtest and nextest do not show us their ignored tests, so no runner lists them.
+    // Libtest and nextest do not tell this crate about ignored tests, so for consistency the index omits them under
+    // every runner.
     let is_ignored = finished.attempts.is_empty() && finished.test.is_some_and(|test| test.ignore.is_some());
     if !bundle::is_wanted() || is_ignored || finished.test.is_none() && !fails {
         return Vec::new();
@@ -96,7 +99,8 @@ fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
     problem.into_iter().chain(list(result)).collect()
 }
 
-/// Writes the bundle of the last attempt, and adds its page to the result. Returns why it could not be written.
+/// Writes the bundle of the last attempt, and stores the path of its page in `result`. Returns an error message if
+/// writing fails.
 pub(super) fn write_last(result: &mut Rendered<'_>, is_retried: bool) -> Option<String> {
     let (last, output) = (result.finished.attempts.last()?, result.details.output);
     (result.details.output, result.details.repeats) = (newest(output), true);
@@ -105,7 +109,7 @@ pub(super) fn write_last(result: &mut Rendered<'_>, is_retried: bool) -> Option<
     problem
 }
 
-/// Adds the result to the index of the run, and to the summary of the job. Returns what could not be written.
+/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each write error.
 pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let (finished, mut problems) = (result.finished, Vec::new());
     let fails = finished.verdict.fails();
@@ -126,7 +130,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         headline: &Palette::Plain.sanitize(&headline),
         page: result.details.bundle.as_deref(),
     };
-    // A pass is only missing from the totals.
+    // Report the error only for an attempt with a bundle. Any other attempt is merely missing from the totals.
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
         problems.push(format!("cannot add it to the index of the run: {error}"));
     }
@@ -134,13 +138,13 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     problems
 }
 
-/// The number of this process among nextest's attempts, and how many it may make, if it retries.
+/// If nextest is configured to retry, returns the number of the current attempt and the maximum number of attempts.
 fn nextest_attempt() -> Option<(usize, usize)> {
     let number = |name| setting::text(name)?.parse().ok();
     number("NEXTEST_ATTEMPT").zip(number("NEXTEST_TOTAL_ATTEMPTS")).filter(|(_, of)| *of > 1)
 }
 
-/// The last lines that have room in a bundle.
+/// Returns as many of the last lines of `output` as fit into a bundle.
 fn newest(output: &[Line]) -> &[Line] {
     let mut room = OUTPUT;
     let fits = |line: &&Line| room.checked_sub(line.bytes()).map(|rest| room = rest).is_some();
@@ -187,12 +191,13 @@ fn write(result: &mut Rendered<'_>, last: &AttemptOutcome, is_retried: bool) -> 
     (1..).zip(&cores).try_for_each(|(number, core)| core.copy(&directory, number))
 }
 
-/// The name of a node that crashed, and everything that is known about it.
+/// If the node crashed, returns its name and the text of its crash dump.
 fn crash_dump<'a>(node: &'a Description, output: &[Line], cores: &[Core]) -> Option<(&'a str, String)> {
     let (why, name) = (node.crash.as_ref()?, local(&node.node));
     let lines = output.iter().filter(|line| local(&line.node) == name);
     let lines: String = lines.map(|line| format!("{:>9} {}\n", seconds(line.at), line.text)).collect();
-    // A node of a group may have printed nothing during this test. The description has its last lines.
+    // A group's node may have printed nothing during this test. In that case use its full description, which includes
+    // its last lines of output.
     let rest = if lines.is_empty() { node.to_string() } else { format!("{}\noutput:\n{lines}", node.head()) };
     let core = cores.iter().find(|core| core.node == name);
     let core =

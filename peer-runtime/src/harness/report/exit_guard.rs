@@ -14,7 +14,8 @@ use crate::os;
 use crate::process::client;
 use crate::process::host;
 
-/// From a test's call of `exit` until the reports so far are written. Their reader may have stopped reading.
+/// After a test has called `exit`, how long to wait for the reports to be written. The limit is needed because the
+/// program that reads them may have stopped reading.
 const EXIT_REPORTED: Duration = Duration::from_secs(5);
 
 /// The exit status of a failed run. Libtest uses the same.
@@ -23,7 +24,7 @@ const FAILED: c_int = 101;
 /// The id of the process to guard, or 0. In a forked child the id differs, so the guard does nothing there.
 static GUARDED: AtomicU32 = AtomicU32::new(0);
 
-/// Where a run under `peer::main!()` sends its events.
+/// The event sink of the run, under `peer::main!()`.
 static SINK: OnceLock<EventSink> = OnceLock::new();
 
 /// The exit status of a finished run. An abandoned thread that calls `exit` cannot change it.
@@ -48,7 +49,7 @@ impl ExitGuard {
     }
 }
 
-/// Guards this process until it ends, whenever tests run in it. Further calls do nothing.
+/// Installs the exit handler, which guards this process whenever tests are running in it. Further calls do nothing.
 pub(crate) fn arm() {
     if GUARDED.swap(std::process::id(), Ordering::SeqCst) == 0 {
         os::at_exit_with(on_exit);
@@ -68,7 +69,8 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
     let why = format!("{} called std::process::exit and ended the run", caller(&running));
     #[cfg(feature = "harness")]
     if !running.is_empty() && crate::harness::bundle::is_wanted() {
-        // This thread has lost its thread-locals. Without another one, or after a time-out, there is no bundle.
+        // The exiting thread has already lost its thread-locals, so write the bundles on a new thread. If that thread
+        // cannot be started or times out, there is no bundle.
         let (why, (written, done)) = (why.clone(), mpsc::channel::<()>());
         let write = move || {
             super::bundle::of_exit(&why);
@@ -79,11 +81,11 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
     if let Some(sink) = SINK.get() {
         let (printed, reported) = mpsc::sync_channel(1);
         sink.send(Event::ProcessExits { running, printed });
-        // After a time-out the process ends without the reports.
+        // If the wait times out, the process exits without the reports.
         let _ = reported.recv_timeout(EXIT_REPORTED);
         end_process(FAILED);
     } else if running.is_empty() {
-        // No test is running: libtest ends the process.
+        // No test is running, so this is libtest's own exit.
         return;
     } else {
         plain::print(&format!("[peer] {why}"));
@@ -91,16 +93,17 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
             plain::print(&error_line(&why));
         }
     }
-    // The parent process sees only the last eight bits.
+    // The parent process sees only the lowest eight bits of the exit status.
     end_process(if status & 0xff == 0 { FAILED } else { status });
 }
 
-/// Ends the process as a failed run, from a handler of `exit`.
+/// Terminates the process with the status of a failed run. For use in an exit handler.
 pub(crate) fn fail_process() -> ! {
     end_process(FAILED)
 }
 
-/// Ends the process with this status instead of that of `exit`. Skips all remaining exit handlers.
+/// Terminates the process with `status` instead of the status that was passed to `exit`. Skips all remaining exit
+/// handlers.
 fn end_process(status: c_int) -> ! {
     host::leave_all();
     client::end_keeper();

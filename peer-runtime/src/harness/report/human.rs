@@ -1,4 +1,5 @@
-//! The text report: lines as stock libtest prints them, which programs also read, and then the failures.
+//! The text report. It prints result lines in the format of stock libtest, which tools also parse, and then the
+//! failures.
 
 use std::collections::HashSet;
 use std::fmt::Write;
@@ -20,7 +21,7 @@ const INTERRUPTED: &str = "\ninterrupted: stopping the running tests\n";
 
 #[derive(Default)]
 pub(super) struct Human {
-    /// Prints a character for each test instead of a line.
+    /// Whether to print one character for each test instead of one line.
     terse: bool,
     times: bool,
     tests: usize,
@@ -94,7 +95,8 @@ impl Human {
         text
     }
 
-    /// Prints the reports one by one, because they may be long. Then lists the names again.
+    /// Prints each failure report separately, because the reports may be long. Then lists the names of the failed
+    /// tests.
     fn print_failures(&mut self, head: &str, terminal: &mut Terminal) {
         if self.failures.is_empty() {
             return;

@@ -42,7 +42,7 @@ pub(super) fn print(message: &Message<'_>, terminal: &mut Terminal) {
             .with("exec_time", time.as_secs_f64())
             .with("nodes", activity.nodes.iter().map(node_now).collect::<Vec<_>>())
             .with_some("barriers", some(&activity.barriers)),
-        // Libtest's name for the text report.
+        // `stdout` is the field in which libtest puts the text report.
         Message::Result(result) => unit_finished(result)
             .with_some("stdout", result.finished.verdict.fails().then(|| result.failure(Palette::Plain))),
     };
@@ -54,7 +54,7 @@ fn some(texts: &[String]) -> Option<&[String]> {
     (!texts.is_empty()).then_some(texts)
 }
 
-/// A node of a running test.
+/// The JSON object for a node of a running test.
 fn node_now(NodeActivity { name, label, state, doing }: &NodeActivity) -> Object<'_> {
     Object::default()
         .with("name", name.as_str())
@@ -63,7 +63,7 @@ fn node_now(NodeActivity { name, label, state, doing }: &NodeActivity) -> Object
         .with("doing", doing.as_str())
 }
 
-/// A node as it was when its test ended, and whether it belongs to a group.
+/// The JSON object for a node as it was when its test ended. `of_group` says whether other tests share the node.
 pub(super) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())
@@ -120,7 +120,7 @@ fn unit_finished<'a>(result: &'a Rendered<'_>) -> Object<'a> {
         .with("output", details.lines().map(output_line).collect::<Vec<_>>())
 }
 
-/// Libtest's name of the event, and our verdict.
+/// Returns two names for a verdict: libtest's event name, and the value of our `verdict` field.
 pub(super) fn words(verdict: &Verdict) -> (&'static str, &'static str) {
     match verdict {
         Verdict::Passed => ("ok", "passed"),
@@ -149,7 +149,8 @@ pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
         .with("not_begun", summary.not_started)
 }
 
-/// Lists the tests as libtest does for `--list`: one line for each test, or its JSON events of a discovery.
+/// Lists the tests as libtest does for `--list`: one line for each test, or libtest's discovery events in the JSON
+/// formats.
 pub(super) fn list(tests: &[&Test], format: Format) -> String {
     if !matches!(format, Format::Json | Format::LibtestJson) {
         return tests.iter().map(|test| format!("{}: test\n", test.path())).collect();

@@ -18,10 +18,11 @@ use crate::harness::outcome::Verdict;
 use crate::util::name;
 
 pub(super) struct JUnit {
-    /// The path as the user gave it, for errors.
+    /// The path as the user gave it, for error messages.
     path: PathBuf,
     target: PathBuf,
-    /// Set for a pipe, a device or a descriptor, which cannot be replaced. It receives only the final report.
+    /// The open file, if the path is a pipe, a device or a file descriptor. Such a file cannot be replaced, so it
+    /// receives only the final report.
     stream: Option<fs::File>,
     suite: TestSuite,
     /// The names of all test cases so far.
@@ -29,7 +30,7 @@ pub(super) struct JUnit {
 }
 
 impl JUnit {
-    /// Creates the file. It says that the run has not finished, until a report replaces it.
+    /// Creates the report file. Until the final report replaces it, the file says that the run has not finished.
     pub(super) fn create(path: &Path) -> Result<Self, String> {
         let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
         // The path is made absolute, because a test may change the current directory.
@@ -85,7 +86,7 @@ impl JUnit {
         if finished.rounds > 1 {
             add("round", &format!("{} of {}", finished.round, finished.rounds));
         }
-        // Viewers show a row for each property, which is too much for tests that pass.
+        // Omit the node properties for tests that pass, because viewers show a row for each property.
         for (node, _) in result.details.nodes.all().filter(|_| finished.verdict != Verdict::Passed) {
             add(&format!("node {}", node.node), &node.options);
         }
@@ -95,7 +96,8 @@ impl JUnit {
         let mut case = TestCase::new(text(&name), status(result));
         case.set_classname(self.suite.name.clone());
         case.set_time(result.took);
-        // Jenkins links the file in such a mark; GitLab, too, if its path is relative to the project.
+        // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path is relative to the
+        // project directory.
         let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
         let attachment = result.details.bundle.iter().map(|page| page.strip_prefix(&project).unwrap_or(page));
         let attachment = attachment.map(|page| format!("[[ATTACHMENT|{}]]\n", page.display()));
@@ -106,7 +108,8 @@ impl JUnit {
         self.suite.add_test_case(case);
     }
 
-    /// Returns a unique name. CI systems merge test cases with the same name, so the second one is `NAME (2)`.
+    /// Returns a unique test case name, because CI systems merge test cases with the same name. The first duplicate
+    /// becomes `NAME (2)`.
     fn case_name(&mut self, result: &Rendered<'_>) -> String {
         let finished = result.finished;
         let round = if finished.rounds > 1 { format!(" (round {})", finished.round) } else { String::new() };
@@ -126,7 +129,7 @@ impl JUnit {
         self.write(suite)
     }
 
-    /// Replaces the whole file in one step.
+    /// Writes the report. A regular file is replaced atomically.
     fn write(&self, suite: TestSuite) -> io::Result<()> {
         let mut report = Report::new(suite.name.clone());
         report.add_test_suite(suite);
@@ -140,7 +143,7 @@ impl JUnit {
         let beside = self.target.with_file_name(beside);
         let written = fs::write(&beside, xml).and_then(|()| fs::rename(&beside, &self.target));
         if written.is_err() {
-            // The error of the write says more than this one.
+            // Ignore a failure to remove the temporary file: the write error is more useful.
             let _ = fs::remove_file(&beside);
         }
         written
@@ -187,7 +190,8 @@ fn failure(verdict: &Verdict) -> Option<(NonSuccessKind, &'static str)> {
     })
 }
 
-/// Replaces two characters that XML does not allow. Quick-junit removes all others, and colors.
+/// Replaces U+FFFE and U+FFFF, which XML does not allow. Quick-junit itself removes the other forbidden characters, and
+/// color codes.
 fn text(text: &str) -> XmlString {
     XmlString::new(text.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }

@@ -1,8 +1,8 @@
 //! The reports of one test under stock libtest and nextest.
 //!
-//! `stock.rs` creates a [`Libtest`] on the thread whose output libtest captures. On that thread it passes every event
-//! of the run, `RunFinished` last. Then everything is printed. `stock.rs` panics if the test failed, which libtest
-//! takes for the result.
+//! `stock.rs` creates a [`Libtest`] on the thread whose output libtest captures, and passes it every event of the run
+//! on that thread. After the last event, `RunFinished`, everything has been printed. If the test failed, `stock.rs`
+//! then panics, so that libtest records the failure.
 
 use std::io::{self, IsTerminal};
 
@@ -22,7 +22,8 @@ fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
 }
 
-/// Libtest prints the reports on standard output, and colors its own lines there under these conditions.
+/// Chooses whether reports are colored. Libtest prints them on standard output, so use the conditions under which it
+/// colors its own output.
 fn palette_of_reports() -> Palette {
     let is_refused = setting::text("NO_COLOR").is_some() || has_argument(&["--color=never", "never"]);
     let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
@@ -33,9 +34,10 @@ fn palette_of_reports() -> Palette {
 #[derive(Default)]
 pub(crate) struct Libtest {
     under_nextest: bool,
-    /// The reason of a failure for nextest, if no panic message shows it.
+    /// The failure reason to print for nextest, if no panic message already shows it.
     headline: Option<String>,
-    /// A signal ends the process before libtest prints what it has captured.
+    /// Whether the run was interrupted. Reports then bypass libtest's capture, because the signal ends the process
+    /// before libtest prints captured output.
     is_interrupted: bool,
     #[cfg(feature = "harness")]
     bundles: super::bundle::Bundles,
@@ -46,7 +48,8 @@ impl Libtest {
         Self { under_nextest, ..Self::default() }
     }
 
-    /// Whether the run sends output live, because libtest shows it live: with `--nocapture` or `RUST_TEST_NOCAPTURE`.
+    /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
+    /// `RUST_TEST_NOCAPTURE`.
     pub(crate) fn is_live(&self) -> bool {
         settings::shows_output_at_once() || has_argument(&["--nocapture", "--no-capture"])
     }
@@ -58,7 +61,8 @@ impl Libtest {
 
     pub(crate) fn event(&mut self, event: Event) {
         match event {
-            // Libtest may capture the other output.
+            // While a node is being debugged, write directly to standard error, because libtest may capture
+            // `eprintln!`.
             Event::Output { label, line, .. } if debugged().is_some() => {
                 plain::print(&notes::live(label.as_deref(), &line))
             }
@@ -75,7 +79,8 @@ impl Libtest {
             Event::Retried(finished) => self.bundles.retried(&finished),
             Event::UnitFinished(finished) => self.finished(&finished),
             Event::RunFinished(_) if self.under_nextest => {
-                // This line comes last, because nextest takes everything after it, too.
+                // Print the `Error:` line last, because nextest treats everything after it as part of the failure
+                // reason.
                 if let Some(headline) = self.headline.take() {
                     self.print(Palette::Plain, &notes::error_line(&headline));
                 }
@@ -113,7 +118,7 @@ impl Libtest {
         if let Some(round) = round(finished) {
             self.print(Palette::Plain, &round);
         }
-        // Libtest itself reports a missing panic, and a panic with another message.
+        // Libtest itself reports a missing panic, and a panic with an unexpected message.
         if expects_panic && (is_panic || problem.is_none()) {
             let page = result.details.bundle.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
@@ -123,7 +128,8 @@ impl Libtest {
         self.print(palette, &(cause + &result.details.text(palette)));
         let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
         match problem.map(Problem::innermost) {
-            // Nextest takes the last panic message, with an `Error:` line only if that is directly before it.
+            // Nextest shows the last panic message, and includes an `Error:` line only if that line directly precedes
+            // the message.
             Some(panic @ Problem::Panicked(_)) if has_first_cause => {
                 let (name, location) = (&finished.name, panic.location().unwrap_or_default());
                 self.headline = Some(format!("{}\nthread '{name}' panicked at {location}", result.headline));
@@ -134,7 +140,7 @@ impl Libtest {
         }
     }
 
-    /// Prints on the calling thread, where libtest captures it.
+    /// Prints `text` with `eprintln!`, so that libtest captures it. After an interrupt, prints it uncaptured.
     #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
     fn print(&self, palette: Palette, text: &str) {
         if self.is_interrupted {

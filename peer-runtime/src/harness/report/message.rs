@@ -8,7 +8,7 @@ use crate::harness::event::{Event, Running};
 
 /// An event of the run, or a message that the reporter thread made from one.
 pub(super) enum Message<'a> {
-    /// An event that reporters receive as it is.
+    /// An event that is passed to the reporters unchanged.
     Event(&'a Event),
     /// The result of a test or a hook.
     Result(&'a Rendered<'a>),

@@ -1,8 +1,8 @@
-//! Prints the line from which nextest takes the reason of a failure.
+//! Prints the line that nextest shows as the reason for a failure.
 //!
-//! Nextest takes the end of standard error: from the last panic message on, or else from the first line that begins
-//! with `Error: `. So these lines come last. Under `peer::main!()` panics are part of reports, so they need such a
-//! line, too.
+//! Nextest uses the end of standard error as the reason. It starts at the last panic message, or else at the first line
+//! that begins with `Error: `. So these lines must be printed last. Under `peer::main!()`, panics are printed only as
+//! part of reports, so they also need an `Error: ` line.
 
 use super::message::Message;
 use super::render::notes::error_line;
@@ -18,7 +18,7 @@ pub(super) struct Nextest {
 impl Nextest {
     pub(super) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
         match message {
-            // A test that a failed hook skipped adds nothing to the headline of the hook.
+            // Collect only failures. A test that was skipped because a hook failed adds nothing to the hook's headline.
             Message::Result(result) if result.finished.verdict.fails() => self.headlines.push(result.headline.clone()),
             Message::Result(result) => uncaptured::announce(result),
             Message::Exit(why) => {

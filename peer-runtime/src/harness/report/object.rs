@@ -1,14 +1,14 @@
-//! JSON objects for `--format json`, one in a line.
+//! JSON objects for `--format json`. Each object is written on one line.
 
 use std::borrow::Cow;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json_core::ser::Error;
 
-/// The first size of the buffer for a line, in bytes. Most lines fit.
+/// The initial size of the buffer for a line, in bytes. Most lines fit.
 const ROOM: usize = 4096;
 
-/// A JSON object, in the order in which its fields were added.
+/// A JSON object whose fields keep the order in which they were added.
 #[derive(Default)]
 pub(super) struct Object<'a>(Vec<(&'static str, Value<'a>)>);
 
@@ -44,7 +44,7 @@ impl<'a> Object<'a> {
         self.with(field, objects.collect::<Vec<_>>())
     }
 
-    /// Writes the object as one line. GitHub's runner would take `##[` in a text for a command, so it is escaped.
+    /// Serializes the object as one line. Escapes `##[`, which GitHub's runner would interpret as a command.
     pub(super) fn line(&self) -> String {
         let mut buffer = vec![0; ROOM];
         loop {

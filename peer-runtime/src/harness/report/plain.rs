@@ -6,11 +6,11 @@ use crate::util::sanitize;
 
 pub(super) fn print(line: &str) {
     let line = sanitize::for_job(&sanitize::text(line)).into_owned() + "\n";
-    // There is no other place to report an error.
+    // Ignore write errors, because there is nowhere else to report them.
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
-/// Prints problems of the arguments, the environment or the plan.
+/// Prints error messages about the arguments, the environment or the plan.
 pub(crate) fn problems(problems: &[String]) {
     problems.iter().for_each(|problem| print(&format!("[peer] {problem}")));
 }

@@ -1,4 +1,5 @@
-//! The report of a plain test. It is written when the test seems to fail, and listed only once the run is known to have failed.
+//! The report of a plain test. It is written when the test seems to fail, but added to the run's index only once the
+//! run is known to have failed.
 
 use std::path::PathBuf;
 
@@ -14,7 +15,7 @@ use crate::util::sanitize;
 pub(crate) struct PlainReport {
     finished: Finished,
     text: String,
-    /// The page of its bundle.
+    /// The path of the bundle's HTML page.
     page: Option<PathBuf>,
 }
 
@@ -31,7 +32,7 @@ impl PlainReport {
         }
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         let page = result.details.bundle.take();
-        // The report may be kept until the process exits, and needs no more than its headline then.
+        // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
         for attempt in &mut finished.attempts {
             let (problem, first_cause) = (attempt.problem.take(), attempt.first_cause.take());
             *attempt = AttemptOutcome { problem, first_cause, took: attempt.took, ..AttemptOutcome::default() };
@@ -39,17 +40,17 @@ impl PlainReport {
         Self { finished, text, page }
     }
 
-    /// Prints it on the thread of the test, where libtest captures it.
+    /// Prints the report so that libtest captures it. Must be called on the test's thread.
     pub(crate) fn print_captured(&self) {
         print_captured(self.text.trim_end());
     }
 
-    /// Prints it after libtest's own output.
+    /// Prints the report directly to standard error, for use after libtest has printed its own output.
     pub(crate) fn print(&self) {
         plain::print(&format!("\n---- {} ----\n{}", self.finished.name, self.text.trim_end()));
     }
 
-    /// Adds it to the index of the run, and tells nextest the reason.
+    /// Confirms the failure: adds the report to the run's index, and prints the failure reason for nextest.
     pub(crate) fn confirm(&self) {
         let mut result = Rendered::of(&self.finished);
         result.details.bundle.clone_from(&self.page);
@@ -62,7 +63,8 @@ impl PlainReport {
         }
         let attempt = self.finished.decisive();
         match attempt.and_then(|attempt| attempt.problem.as_ref()) {
-            // Nextest takes the last panic message, with an `Error:` line only if that is directly before it.
+            // Nextest shows the last panic message, and includes an `Error:` line only if that line directly precedes
+            // the message.
             Some(panic @ Problem::Panicked(_)) if attempt.is_some_and(|attempt| attempt.first_cause.is_some()) => {
                 let (name, location) = (&self.finished.name, panic.location().unwrap_or_default());
                 plain::print(&notes::error_line(&format!(
@@ -75,14 +77,14 @@ impl PlainReport {
         }
     }
 
-    /// Removes its bundle, since the test has passed after all.
+    /// Removes the report's bundle, because the test has passed after all.
     pub(crate) fn withdraw(&self) {
         #[cfg(feature = "harness")]
         self.page.as_deref().into_iter().for_each(crate::harness::bundle::Bundle::remove);
     }
 }
 
-/// Prints on a thread of a test, where libtest captures it.
+/// Prints `text` so that libtest captures it. Must be called on a test's thread.
 #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
 pub(crate) fn print_captured(text: &str) {
     eprintln!("{}", sanitize::for_job(&sanitize::text(text)));

@@ -1,4 +1,4 @@
-//! The tests and hooks that are running: draws the progress line, and finds those that run for a long time.
+//! Tracks the running tests and hooks, in order to draw the progress line and to report long-running ones.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use super::render::palette::Palette;
 use crate::harness::event::{Event, Running};
 use crate::util::timeouts::{self};
 
-/// Between two drawings of the progress line.
+/// The minimum interval between two redraws of the progress line.
 const REDRAW: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ pub(super) struct Progress {
 
 struct Entry {
     running: Arc<Running>,
-    /// How many reports have said that it is still running.
+    /// How many times this test or hook has been reported as still running.
     reported: u32,
 }
 
@@ -39,7 +39,7 @@ impl Progress {
         match event {
             Event::RunStarted { tests, .. } => self.tests = *tests,
             Event::UnitStarted { running, .. } => {
-                // An attempt replaces the previous one.
+                // A retry replaces the entry of the previous attempt.
                 self.remove(&running.name);
                 self.entries.push(Entry { running: Arc::clone(running), reported: 0 });
             }
@@ -57,20 +57,21 @@ impl Progress {
         self.entries.retain(|entry| entry.running.name != name);
     }
 
-    /// How long to wait until the next report or drawing is due.
+    /// The time until the next "still running" report or the next redraw is due.
     pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
         let due = self.entries.iter().filter_map(Entry::due).min();
         let due = due.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
         if bar.is_hidden() { due } else { due.min(REDRAW) }
     }
 
-    /// Takes the tests and hooks whose next report is due, each with the time for which it has been running.
+    /// Returns the tests and hooks for which a "still running" report is due, each with its running time, and marks
+    /// them as reported.
     pub(super) fn take_due(&mut self) -> Vec<(Arc<Running>, Duration)> {
         let now = Instant::now();
         let mut due = Vec::new();
         for entry in &mut self.entries {
             let before = entry.reported;
-            // If this process was paused, only the latest due report counts.
+            // Several reports may be overdue if this process was paused. Send only the latest of them.
             while entry.due().is_some_and(|at| at <= now) {
                 entry.reported += 1;
             }

@@ -1,4 +1,4 @@
-//! The thread that owns all reporters of a run. No other thread waits for a slow reader of standard output.
+//! The thread that owns all reporters of a run. Only this thread blocks if standard output is read slowly.
 
 use std::thread::{self, JoinHandle};
 
@@ -25,7 +25,8 @@ pub(crate) struct Reporting {
 }
 
 impl Reporting {
-    /// Waits until everything is reported, `RunFinished` last. Returns false if a report could not be written.
+    /// Waits until all events, including `RunFinished`, have been reported. Returns false if a report could not be
+    /// written.
     pub(crate) fn finish(self) -> bool {
         self.thread.join().unwrap_or(false)
     }
@@ -41,12 +42,12 @@ pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reportin
     Ok(Reporting { thread: thread.map_err(|error| format!("cannot start the thread that reports: {error}"))? })
 }
 
-/// Prints only the list of tests. Returns false if it cannot be written.
+/// Prints the list of tests, without starting a run. Returns false if the list cannot be written.
 pub(crate) fn list(tests: &[&Test], format: Format) -> bool {
     print(&json::list(tests, format))
 }
 
-/// Prints only this text, on standard output. Returns false if it cannot be written.
+/// Prints `text` on standard output, without starting a run. Returns false if the text cannot be written.
 pub(crate) fn print(text: &str) -> bool {
     match Terminal::open(&ReportSettings::default()) {
         Ok(mut terminal) => {
@@ -99,7 +100,7 @@ impl Reporter {
             let is_last = matches!(event, Some(Event::RunFinished(_) | Event::ProcessExits { .. }));
             let idle = event.is_none();
             if is_last || matches!(event, Some(Event::Interrupted)) {
-                // After an interrupt the shell may take the terminal back at any time.
+                // Hide the progress line, because after an interrupt the shell may take the terminal back at any time.
                 self.terminal.hide_bar();
             }
             if let Some(event) = event {
@@ -109,7 +110,8 @@ impl Reporter {
             if is_last {
                 return;
             }
-            // Only when no event waits: a waiting event may say that the test has already ended.
+            // Report long-running tests only when the queue is empty, because a queued event may say that the test has
+            // already ended.
             let due = if idle { self.progress.take_due() } else { Vec::new() };
             for (running, time) in due {
                 let activity = Activity::of(&running);
@@ -144,7 +146,7 @@ impl Reporter {
                     "{} called std::process::exit and ended the run without a result for {missing} of {of} tests",
                     notes::caller(&running)
                 )));
-                // Fails if the process no longer waits for the reports.
+                // Sending fails only if the exiting thread has stopped waiting for the reports.
                 let _ = printed.send(());
             }
             event => self.send(&Message::Event(&event)),
@@ -165,7 +167,7 @@ impl Reporter {
         if let Some(junit) = &mut self.junit {
             junit.receive(message, terminal);
         }
-        // Nextest comes last, because it takes everything after the first line.
+        // Print for nextest last, because it treats everything after the first `Error:` line as the failure reason.
         if let Some(nextest) = &mut self.nextest {
             nextest.receive(message, terminal);
         }

@@ -8,7 +8,7 @@ use crate::harness::outcome::Peers;
 use crate::harness::running;
 use crate::util::timeouts::{Deadline, QUESTIONS};
 
-/// Prints where the nodes of all running tests and hooks are.
+/// Prints the activity and the stacks of the nodes of all running tests and hooks.
 pub(crate) fn print_running() {
     let attempts = running::attempts();
     if attempts.is_empty() {

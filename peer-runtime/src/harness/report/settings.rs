@@ -9,7 +9,7 @@ pub(crate) enum Format {
     Pretty,
     Terse,
     Json,
-    /// Only the events of libtest.
+    /// JSON that contains only the events that stock libtest emits.
     LibtestJson,
 }
 
@@ -17,7 +17,8 @@ pub(crate) enum Format {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReportSettings {
     pub(crate) format: Format,
-    /// `--color always` or `never`. By default there are colors if the terminal shows them.
+    /// `Some(true)` for `--color always`, and `Some(false)` for `--color never`. With `None`, colors are used if the
+    /// terminal supports them.
     pub(crate) color: Option<bool>,
     /// The file to write instead of standard output.
     pub(crate) logfile: Option<PathBuf>,

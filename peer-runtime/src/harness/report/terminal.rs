@@ -14,7 +14,7 @@ use crate::util::setting;
 
 pub(super) struct Terminal {
     out: Box<dyn Write + Send>,
-    /// The name of `out` in errors.
+    /// The name of `out` in error messages.
     out_name: String,
     out_palette: Palette,
     err: Box<dyn Write + Send>,
@@ -41,7 +41,7 @@ impl Terminal {
         };
         let (out_palette, err_palette) = (palette(&out), palette(&err));
         let draws = settings.format == Format::Pretty && !settings.live && !setting::is_on("CI");
-        // It hides itself if standard error is not a terminal.
+        // The spinner hides itself if standard error is not a terminal.
         let bar = if draws { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
             bar.set_style(style);
@@ -79,17 +79,16 @@ impl Terminal {
     pub(super) fn print_error(&mut self, line: &str) {
         let line = sanitize::for_job(&self.err_palette.sanitize(line)).into_owned() + "\n";
         let err = &mut self.err;
-        // There is no other place to report this.
+        // Ignore write errors, because there is nowhere else to report them.
         let _ = self.bar.suspend(|| err.write_all(line.as_bytes()));
     }
 
-    /// Prints a line of the harness itself.
+    /// Prints a message from the harness on standard error, with the prefix `[peer]`.
     pub(super) fn note(&mut self, text: &str) {
         self.print_error(&format!("[peer] {text}"));
     }
 
-    /// Fails the run because `what` cannot be written. Prints only the first such error. A reader that closed the pipe
-    /// is no error.
+    /// Fails the run because `what` cannot be written. Prints only the first such error. A broken pipe is ignored.
     pub(super) fn write_failed(&mut self, what: &str, error: &io::Error) {
         if error.kind() != ErrorKind::BrokenPipe && !std::mem::replace(&mut self.has_failed, true) {
             self.note(&format!("cannot write {what}: {error}; the run fails"));
@@ -102,7 +101,7 @@ impl Terminal {
     }
 }
 
-/// Duplicates the stream, to bypass the lock of the standard library. A test may hold that lock for any time.
+/// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that lock indefinitely.
 fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, String> {
     stream
         .as_fd()

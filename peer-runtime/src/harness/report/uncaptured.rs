@@ -1,5 +1,5 @@
-//! Shows skipped and flaky tests, and caveats, under libtest and nextest. Both count such tests as passed, and hide their
-//! output.
+//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count such tests as
+//! passed, and hide their output.
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};
@@ -12,7 +12,8 @@ use crate::harness::outcome::Verdict;
 use crate::os::{self, processes};
 use crate::util::sanitize;
 
-/// The height of nextest's progress bar with its list of running tests. A redraw erases as many lines.
+/// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines
+/// when it redraws.
 const PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
@@ -48,7 +49,7 @@ pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::pat
     }
 }
 
-/// Repeats a note that qualifies a pass where the user of nextest sees it.
+/// If `note` is a caveat, repeats it on nextest's own standard error, where the user sees it even if the test passes.
 pub(super) fn repeat_caveat(name: &str, note: &Note) {
     if matches!(note, Note::Caveat(_)) {
         show_in_nextest(&format!("[peer] {}", notes::note(name, note)));
@@ -58,7 +59,7 @@ pub(super) fn repeat_caveat(name: &str, note: &Note) {
 fn show_in_nextest(line: &str) {
     if let Some(mut stderr) = stderr_of_nextest() {
         let (before, after) = if stderr.is_terminal() { ("\n", PROGRESS_LINES) } else { ("", 1) };
-        // The captured output has the line, too.
+        // Ignore write errors, because the line is also in the captured output.
         let _ = stderr.write_all(
             format!("{before}{}{}", sanitize::for_job(&sanitize::text(line)), "\n".repeat(after)).as_bytes(),
         );

@@ -25,11 +25,12 @@ pub(super) struct Surroundings {
     pub(super) fixtures: Fixtures,
     /// The groups that have hooks around each test, outermost first.
     pub(super) levels: Vec<Level>,
-    /// The time limit of the test, including the hooks before it.
+    /// The time limit of the test. It also covers the test's init hooks.
     pub(super) limit: Duration,
     /// The scopes of the suite and the groups. The test may use their peers.
     pub(super) outer: Vec<Scope>,
-    /// A group has the argument `network`, and no scope that could own one.
+    /// Whether the test must create a network, because an enclosing group has the argument `network` but no scope that
+    /// could own the network.
     pub(super) needs_network: bool,
 }
 
@@ -40,20 +41,20 @@ pub(super) struct Level {
     pub(super) end: Option<&'static Hook>,
     /// The fixtures of the group and of the groups around it.
     pub(super) fixtures: Fixtures,
-    /// The time limit of each hook after the test.
+    /// The time limit for each `end_per_testcase` hook.
     pub(super) limit: Duration,
 }
 
-/// The fixtures of the hooks before the test, one entry for each level that has passed. `None` once the harness has
-/// stopped waiting for the job.
+/// The fixtures that the `init_per_testcase` hooks returned, with one entry for each level whose init has passed.
+/// `None` once the harness has stopped waiting for the job.
 type Passed = Arc<Mutex<Option<Vec<Option<Value>>>>>;
 
-/// Returns these fixtures and those of the hooks before the test.
+/// Returns `fixtures` together with the fixtures that the `init_per_testcase` hooks returned.
 fn with(fixtures: &Fixtures, passed: &[Option<Value>]) -> Fixtures {
     fixtures.and(passed.iter().flatten().cloned())
 }
 
-/// Runs `test` once. Calls `on_start` with its scope, and `show`, if any, with the output of its peers.
+/// Runs `test` once. Calls `on_start` with the attempt's scope. If `show` is set, it receives the peers' output.
 pub(super) fn run(
     test: &'static Test,
     around: &Surroundings,
@@ -72,7 +73,7 @@ pub(super) fn run(
     let job = body_job(test, around, &passed, &scope);
     let mut problem = worker.run(around.limit, Purpose::OnlyWork, job).err();
     let failed_at = problem.as_ref().filter(|_| !passes(test, problem.as_ref())).map(|problem| problem.at());
-    // The skip is taken now, because hooks after the test may skip, too.
+    // Take the recorded skip now, because the end hooks may also call `skip`.
     let lost_skip = scope.panics().take_skip();
     let took = since.elapsed();
     let passed = passed.lock().take().unwrap_or_default();
@@ -102,7 +103,7 @@ pub(super) fn run(
         outcome.keep_files(&scope);
         outcome.note_tracing();
     }
-    // What the groups printed during the test matters only if the test failed.
+    // Include the output of the groups' peers only if the test failed.
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.drop_repeated_backtrace();
     if let Some(at) = failed_at {
@@ -111,7 +112,7 @@ pub(super) fn run(
         outcome.add_shared_output(&scope);
     }
     outcome.comments.splice(0..0, scope.comments());
-    // An abandoned test may have been about to skip.
+    // Do not report a skip as lost if the test was abandoned, because the test may have been about to skip.
     let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned)
         || matches!(outcome.problem, Some(Problem::End { after_skip: true, .. }));
     outcome.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
@@ -135,11 +136,11 @@ pub(super) fn run(
     outcome
 }
 
-/// The hooks before the test, its nodes, and its body.
+/// Creates the job that runs the test's init hooks, boots its nodes and runs its body.
 fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: &Scope) -> Job {
     let (passed, scope) = (Arc::clone(passed), scope.clone());
     let (levels, fixtures) = (around.levels.clone(), around.fixtures.clone());
-    // Without hooks before the test, its nodes boot while its thread starts.
+    // If there are no init hooks, start booting the nodes now, while the test's thread is still starting.
     let early = levels.iter().all(|level| level.init.is_none()).then(|| Booting::begin(test, &scope));
     Box::new(move || {
         Box::pin(async move {
@@ -151,7 +152,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                         .map_err(Problem::Returned)?,
                     None => None,
                 };
-                // If the attempt was abandoned, the value is dropped here, on the thread that made it.
+                // If the attempt was abandoned, the fixture is dropped here, on the thread that created it.
                 let mut passed = passed.lock();
                 let Some(passed) = passed.as_mut() else { return Ok(None) };
                 passed.push(value);
@@ -176,20 +177,20 @@ struct Teardown<'a> {
     around: &'a Surroundings,
     worker: Worker,
     outcome: AttemptOutcome,
-    /// When the body failed, or else a hook after it.
+    /// When the body failed, or else when an end hook failed.
     failed_at: Option<Instant>,
     /// The abandoned hooks that may still block a thread, each with its worker.
     abandoned: Vec<(String, Worker)>,
 }
 
 impl Teardown<'_> {
-    /// Runs the hooks after the test, innermost first, of each group whose hook before the test has `passed`. Each of
-    /// them may fail a test that passed.
+    /// Runs the `end_per_testcase` hooks, innermost first, for each group whose `init_per_testcase` has passed. A
+    /// failing end hook fails a test that had passed.
     fn run_ends(&mut self, passed: &[Option<Value>]) {
         let around = self.around;
         for last in (0..passed.len()).rev() {
             let Level { end: Some(end), fixtures, limit, .. } = &around.levels[last] else { continue };
-            // First an abandoned body gets time to drop what it owned.
+            // First give an abandoned body time to drop the values that it owns.
             self.worker.settle();
             let status = Some(status(self.test, self.outcome.problem.as_ref()));
             let inputs = Inputs { status, fixtures: with(fixtures, &passed[..=last]), ..Inputs::default() };
@@ -201,7 +202,7 @@ impl Teardown<'_> {
         }
     }
 
-    /// Drops the fixtures of the hooks before the test, which may fail a test that has passed.
+    /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, so does a test that had passed.
     fn drop_fixtures(&mut self, passed: Vec<Option<Value>>) {
         let around = self.around;
         let last = passed.iter().rposition(Option::is_some).map(|last| &around.levels[last]);
@@ -215,12 +216,12 @@ impl Teardown<'_> {
         }
     }
 
-    /// Runs a job on a thread of its own, since the test may block its thread.
+    /// Runs a cleanup job on a separate thread, because the test may still be blocking its own thread.
     fn run_beside(&mut self, hook: String, limit: Duration, job: Job) -> Result<(), Problem> {
         let mut beside = self.worker.beside(&hook);
         let result = beside.run(limit, Purpose::Cleanup, job);
         if result.is_err() && self.passes() {
-            // The report of this failure shows the peers as they are now.
+            // This hook's failure will be the one reported, so replace the snapshot of the peers with the current one.
             self.outcome.peers = beside.take_peers();
         }
         if result.as_ref().is_err_and(Problem::is_abandoned) {
@@ -241,8 +242,8 @@ impl Teardown<'_> {
         passes(self.test, self.outcome.problem.as_ref())
     }
 
-    /// Fails a test that passed or was skipped. A test that has already failed keeps its problem, and its report adds
-    /// this one.
+    /// Records that `hook` failed. A test that passed or was skipped now fails. A test that had already failed keeps
+    /// its first problem, and its report also lists the hook's problem.
     fn fail(&mut self, hook: String, problem: Problem) {
         let after_skip = self.outcome.problem.as_ref().is_some_and(Problem::is_skip);
         if after_skip || self.passes() {
@@ -254,11 +255,12 @@ impl Teardown<'_> {
         }
     }
 
-    /// Waits until the threads of the test and of abandoned hooks have ended. The scope ended at `since`.
+    /// Waits for the threads of the test and of any abandoned hooks to exit. `since` is the time at which the scope
+    /// ended.
     fn join(self, since: Instant) -> AttemptOutcome {
         let Self { test, mut worker, mut outcome, abandoned, .. } = self;
         outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
-        // A crash just before the end of the scope counts, too.
+        // A crash that happened just before the scope ended also fails the test.
         if outcome.problem.is_none() || passes(test, outcome.problem.as_ref()) {
             outcome.problem = worker.take_crash().map(Problem::Crashed).or(outcome.problem);
         }
@@ -269,7 +271,7 @@ impl Teardown<'_> {
     }
 }
 
-/// Fails a test whose network has lost its switch. Adds the caveats of the network to a test that passes.
+/// Fails the test if its network switch was lost. If the test passes, records the network's caveats.
 fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     match scope.network().report(false) {
         Ok(_) if !passes(test, outcome.problem.as_ref()) => {}
@@ -284,7 +286,7 @@ fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
 /// Fails a test that otherwise passes if linked peers crashed unnoticed. The argument `crashes` can prevent that.
 fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     if test.crashes == Crashes::Ignore {
-        // This includes the nodes that the test shares with others.
+        // `crashes = "ignore"` also applies to the groups' nodes, which the test shares with other tests.
         for group in scope.outer() {
             group.incidents().forget(|exit| exit.at >= scope.since() && exit.policy.is_none());
         }
@@ -295,7 +297,8 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     }
 }
 
-/// Prints what qualifies a pass. A failed test only lists the crashes that are not its problem.
+/// Reports the caveats of a passing test. For a test that fails only because of a crash or a leak, lists the other
+/// crashes as comments.
 fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let passes = passes(test, outcome.problem.as_ref());
     if !passes && !matches!(outcome.problem, Some(Problem::UnnoticedCrash(_) | Problem::Leaked(_))) {
@@ -307,12 +310,12 @@ fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: 
         lines.extend(scope.caveats().take_lines());
     }
     caveats::print(sink, &test.path(), &lines);
-    // JSON and JUnit reports contain comments, but no notes.
+    // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.
     outcome.comments.extend(lines);
 }
 
-/// Fails a test that otherwise passes if it leaked processes and has `leaks = "fail"`. Otherwise adds a note, unless
-/// the test failed: then its output contains the leaks.
+/// Handles leaked processes. With `leaks = "fail"`, they fail a test that otherwise passes. Otherwise each leak gets a
+/// note, unless the test failed, because a failed test's output already lists the leaks.
 fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let leaks = scope.leaks();
     let passes = passes(test, outcome.problem.as_ref());
@@ -324,13 +327,13 @@ fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
         return;
     }
     for leak in leaks {
-        // JSON and JUnit reports contain comments, but no notes.
+        // Also add the leak as a comment, because JSON and JUnit reports contain comments but not notes.
         outcome.comments.push(leak.to_string());
         sink.note(&test.path(), Note::Leaked(leak));
     }
 }
 
-/// Adds notes for panics that no crash has followed, if the test passes and no caller received the panic.
+/// If the test passes, adds a note for each node panic that did not lead to a crash and that no caller received.
 fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
         let lines = caveats::of_panics(scope, &outcome.peers);
@@ -339,7 +342,7 @@ fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
     }
 }
 
-/// The status of a test that the hooks after it receive.
+/// The `TestStatus` that is passed to the `end_per_testcase` hooks.
 fn status(test: &Test, problem: Option<&Problem>) -> TestStatus {
     match problem {
         problem if passes(test, problem) => TestStatus::Passed,

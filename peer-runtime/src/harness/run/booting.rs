@@ -19,12 +19,13 @@ type Boot = Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>;
 pub(super) struct Booting {
     test: &'static Test,
     scope: Scope,
-    /// `None` if start options are closures. They may block or panic, so they run on the thread of the test.
+    /// The boots in progress. `None` if some start options are closures: closures may block or panic, so they are
+    /// called later, on the test's thread.
     boots: Option<Result<Vec<Boot>, Problem>>,
 }
 
 impl Booting {
-    /// Starts to boot the nodes of a test in its scope. The test needs no thread and no runtime yet.
+    /// Starts booting the test's nodes in `scope`. This works before the test has a thread or a runtime.
     pub(super) fn begin(test: &'static Test, scope: &Scope) -> Self {
         Self { test, scope: scope.clone(), boots: test.member_options.is_none().then(|| start_all(test, scope)) }
     }
@@ -36,7 +37,8 @@ impl Booting {
         let mut left = &mut boots[..];
         while let Some((boot, later)) = left.split_first_mut() {
             let booted = poll_fn(|cx| {
-                // A node of another release is spawned by the poll after its build, and this node may wait for it.
+                // Also poll the later boots. A node of another release is spawned only when it is polled after its
+                // build, and the current node may be waiting for that node.
                 later.iter_mut().for_each(|boot| advance(boot, cx));
                 boot.as_mut().poll(cx)
             });
@@ -77,14 +79,15 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
     Member::plan(test.nodes, test.ports, scope).map_err(Problem::Boot)?.iter().map(start).collect()
 }
 
-/// Polls a boot, and keeps its result for the next poll.
+/// Polls a boot once. If it has completed, stores the result so that the next poll returns it.
 fn advance(boot: &mut Boot, cx: &mut Context<'_>) {
     if let Poll::Ready(result) = boot.as_mut().poll(cx) {
         *boot = Box::pin(ready(result));
     }
 }
 
-/// Runs `each` after a restart of the node. The node owns this callback, so the callback does not own the node.
+/// Returns the callback that runs `each` after the node restarts. The node owns the callback, so the callback holds
+/// only a weak reference to the node.
 fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
     Box::new(move || {
         let prepared = node.upgrade().map(|node| each(Peer::from_handle(node), rank));

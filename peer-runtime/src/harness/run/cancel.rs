@@ -1,5 +1,5 @@
-//! Ends a run early. The first interrupt cancels it and leaves cleanup a grace period. The second one kills the
-//! process.
+//! Ends a run early. The first interrupt cancels the run and gives cleanup a grace period. The second interrupt kills
+//! the process.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,14 +13,14 @@ use crate::util::timeouts::{self, Deadline};
 
 type Callback = Box<dyn Fn() + Send + Sync>;
 
-/// Whether the run is interrupted, and the callbacks to run then.
+/// Records whether the run has been interrupted, and holds the callbacks that are called on an interrupt.
 #[derive(Clone, Default)]
 pub(crate) struct Cancel(Arc<Shared>);
 
 struct Shared {
     /// When the run was interrupted.
     at: watch::Sender<Option<Instant>>,
-    /// Called in the order in which they subscribed.
+    /// The callbacks with their subscription ids. They are called in subscription order.
     callbacks: Mutex<Vec<(u64, Callback)>>,
     next: AtomicU64,
 }
@@ -31,7 +31,7 @@ impl Default for Shared {
     }
 }
 
-/// Keeps a callback subscribed until it is dropped.
+/// A guard that unsubscribes its callback when it is dropped.
 pub(super) struct Subscription {
     shared: Arc<Shared>,
     id: u64,
@@ -56,14 +56,14 @@ impl Cancel {
         self.0.at.borrow().is_some()
     }
 
-    /// How long cleanup that starts now may take, if the run is interrupted: half of what is left of the grace period,
-    /// so that time is left for the cleanup around it.
+    /// The time limit for a cleanup step that starts now, or `None` if the run is not interrupted. The limit is half of
+    /// the remaining grace period, so that the outer cleanup steps also get time.
     pub(super) fn cleanup_limit(&self) -> Option<Duration> {
         let at = (*self.0.at.borrow())?;
         Some(timeouts::interrupt_grace(at))
     }
 
-    /// Completes when the run is interrupted, and the time for cleanup that starts then is over.
+    /// Waits until the run is interrupted, and then until the time limit for cleanup has passed.
     pub(super) async fn grace_expired(&self) {
         let mut at = self.0.at.subscribe();
         if at.wait_for(Option::is_some).await.is_ok() {

@@ -1,4 +1,4 @@
-//! The lines that qualify a pass: crashes that did not fail it, and whatever tested nothing.
+//! Caveats for a passing test: lines about crashes that did not fail the test, and about checks that tested nothing.
 
 use std::time::Instant;
 
@@ -8,12 +8,13 @@ use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::Peers;
 use crate::scope::Scope;
 
-/// How many crashes of one kind get a line.
+/// The maximum number of crashes of each kind that are listed.
 const CRASHES: usize = 10;
-/// How many panics get a line.
+/// The maximum number of panics that are listed.
 const PANICS: usize = 5;
 
-/// Takes the lines about the crashes in `scope`. Peers without a policy of their own have `default`.
+/// Removes the crashes that do not fail the test from `scope`, and returns a line for each. `default` is the crash
+/// policy for peers that have no policy of their own.
 pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
     let excused = "; only a failed call or wait showed this to the test";
     let mut lines = Vec::new();
@@ -27,14 +28,14 @@ pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
     lines
 }
 
-/// The lines about the panics that no crash has followed, and that no caller received.
+/// Returns a line for each node panic that did not lead to a crash and that no caller received.
 pub(crate) fn of_panics(scope: &Scope, peers: &Peers) -> Vec<String> {
     let mut panics = scope.unknown_panics();
     panics.retain(|panic| !peers.own.iter().any(|peer| peer.crashed_between(&panic.node, panic.at, Instant::now())));
     panics.iter().take(PANICS).map(ToString::to_string).collect()
 }
 
-/// Prints the lines of the test or group `name`, under every harness.
+/// Sends `lines` as caveats about the test or group `name`. Caveats are shown under every test runner.
 pub(super) fn print(sink: &EventSink, name: &str, lines: &[String]) {
     lines.iter().for_each(|line| sink.note(name, Note::Caveat(line.clone())));
 }

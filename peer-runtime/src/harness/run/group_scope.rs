@@ -18,10 +18,10 @@ use crate::util::{io_thread, timeouts};
 /// Why the scope of a group ends.
 const FINISHED: &str = "its group has finished";
 
-/// Owns the peers that an init started, so they run until the group ends.
+/// The scope that owns the peers which a group's init hook started, so that they run until the group ends.
 pub(super) struct GroupScope {
     worker: Worker,
-    /// Whether the report of a failed hook has named the directory.
+    /// Whether the report of a failed hook has already mentioned the group's directory.
     has_reported_directory: bool,
 }
 
@@ -38,12 +38,13 @@ impl GroupScope {
         self.worker.scope()
     }
 
-    /// Becomes true when a linked peer of the group goes down.
+    /// Returns a flag that becomes true when a linked peer of the group goes down.
     pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
         self.worker.has_crashed()
     }
 
-    /// Runs a hook for at most `limit`. Returns the fixtures, including that of the hook, or how the hook failed.
+    /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture. On failure, returns
+    /// the hook's outcome.
     pub(super) fn run_hook(
         &mut self,
         hook: &'static Hook,
@@ -58,7 +59,7 @@ impl GroupScope {
         result.map(|value| fixtures.and(value)).map_err(|problem| self.failed(problem, since.elapsed()))
     }
 
-    /// Drops the fixtures on the thread of the hooks. Leaks them if a hook still blocks that thread.
+    /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still blocking that thread.
     pub(super) fn drop_fixtures(&mut self, fixtures: Fixtures, limit: Duration) -> Result<(), Box<AttemptOutcome>> {
         if !self.worker.settle() {
             std::mem::forget(fixtures);
@@ -79,7 +80,7 @@ impl GroupScope {
 
     /// Returns a failure if linked peers crashed and no test noticed.
     pub(super) fn unnoticed_crash(&mut self) -> Option<Box<AttemptOutcome>> {
-        // A peer may be crashing at this moment.
+        // A peer may be in the middle of crashing, so wait for such crashes to complete.
         io_thread::handle().block_on(self.scope().finish_crashes());
         let exits =
             Some(self.scope().incidents().take(Verdict::Fails, Crashes::Fail)).filter(|exits| !exits.is_empty())?;
@@ -109,17 +110,18 @@ impl GroupScope {
         outcome
     }
 
-    /// Stops the peers of the group. Returns a failure if one of them crashed meanwhile.
+    /// Stops the group's peers. Returns a failure if a peer crashed while it was being stopped.
     pub(super) fn stop_peers(&mut self) -> Option<Box<AttemptOutcome>> {
         self.worker.end_scope(FINISHED);
         self.unnoticed_crash()
     }
 
-    /// Ends everything that the group owns. Keeps its directory unless everything in it `passed`. If a thread is still
-    /// blocked, the report of the hook that `failed` says so, or else a note. Notes in `sink` name `owner`.
+    /// Ends everything that the group owns. Keeps the group's directory unless `passed` is true. A thread that is still
+    /// blocked is recorded in `failed`, the outcome of a failed hook, or else in a note. Notes are sent to `sink` under
+    /// the name `owner`.
     pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
         let scope = self.scope().clone();
-        // The tests report a lost switch.
+        // Ignore the error: the tests themselves report the loss of the network switch.
         for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {
             scope.caveats().raise(doubt);
         }
@@ -138,7 +140,7 @@ impl GroupScope {
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
             (None, None) => {}
         }
-        // No test reports panics in the background of a group.
+        // Report panics in the group's background tasks here, because no test reports them.
         let panics =
             scope.output(&[], true).into_iter().filter(|line| line.node.is_empty() && !line.is_shown && !passed);
         panics.for_each(|line| sink.note(owner, Note::Problem(line.text)));
@@ -156,8 +158,8 @@ pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
     Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Problem::Returned) }))
 }
 
-/// A job that drops fixtures, which may panic. One fixture may need the runtime, and another one may block on a runtime of its
-/// own. So the thread has the runtime's handle, but does not run it.
+/// Creates a job that drops fixtures, which may panic. One fixture's `Drop` may need the runtime, while another's may
+/// block on a runtime of its own. So the job enters the runtime's handle, but runs outside `block_on`.
 pub(super) fn drop_job(fixtures: Fixtures) -> Job {
     Box::new(move || {
         let runtime = tokio::runtime::Handle::current();

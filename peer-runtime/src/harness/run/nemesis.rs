@@ -1,4 +1,5 @@
-//! Adds the schedule and the histories of a failed attempt to its outcome, and shrinks the schedule on request.
+//! Adds the fault schedule and the operation histories of a failed attempt to its outcome, and shrinks the schedule on
+//! request.
 
 #[cfg(not(feature = "faults"))]
 mod none;

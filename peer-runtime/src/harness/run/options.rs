@@ -11,13 +11,13 @@ pub(crate) struct Options {
     pub(crate) keeps_output: bool,
     /// Whether ignored tests run, too.
     pub(crate) ignored: bool,
-    /// Whether everything but sequences runs in a random order.
+    /// Whether tests and groups run in a random order. Sequences keep their order.
     pub(crate) shuffle: bool,
-    /// The seed of random orders.
+    /// The seed for shuffling.
     pub(crate) seed: u64,
-    /// Whether the user chose the seed. Then it overrides the seeds of groups.
+    /// Whether the user chose `seed`. If so, it overrides the groups' own seeds.
     pub(crate) seeded: bool,
-    /// Multiplies every time limit.
+    /// The factor by which every time limit is multiplied.
     pub(crate) factor: f64,
     /// Whether no further test starts after a failure.
     pub(crate) fail_fast: bool,

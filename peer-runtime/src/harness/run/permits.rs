@@ -1,8 +1,9 @@
-//! Limits how many nodes run at once. Each node takes a slot of this run, and one that all runs of this user share.
+//! Limits how many nodes run at once. Each node occupies one of this run's slots, and one of the slots that all runs of
+//! this user share.
 //!
-//! Nothing waits for shared slots while it holds some, so runs cannot deadlock. A group with a `weight` reserves the
-//! slots for itself and everything below it in one step. Tests and groups below it take their slots from that
-//! reservation alone.
+//! No test or group waits for shared slots while it already holds some, so runs cannot deadlock. A group with a
+//! `weight` reserves the slots for itself and for everything nested in it in one step. Nested tests and groups acquire
+//! their slots only from that reservation.
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use super::cancel::{Cancel, Subscription};
 use crate::resources::slots::{self, Wait};
 use crate::util::mutex::{Condvar, Mutex};
 
-/// Grants the slots of a run or of a group's reservation. Only one thread asks for slots, so it decides the order.
+/// Grants the slots of a run, or of a group's reservation. Only one thread requests slots, so they are granted in the
+/// order of its requests.
 #[derive(Clone)]
 pub(super) struct Limiter(Arc<Shared>);
 
@@ -19,7 +21,8 @@ struct Shared {
     used: Mutex<u32>,
     changed: Condvar,
     cancel: Cancel,
-    /// The slots of the reservation, which include shared ones. `None` for a run.
+    /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None` for the limiter of
+    /// a run.
     reservation: Option<Permit>,
 }
 
@@ -31,13 +34,14 @@ pub(super) struct Permit {
 }
 
 impl Limiter {
-    /// Creates the limiter of a run with `capacity` slots. After an interrupt it grants none, and the subscription ends
-    /// all waits.
+    /// Creates the limiter of a run with `capacity` slots. After an interrupt, the limiter grants no more slots, and
+    /// the returned subscription wakes all waiting threads.
     pub(super) fn of_run(capacity: u32, cancel: &Cancel) -> (Self, Subscription) {
         let limiter = Self::new(capacity, cancel, None);
         let shared = Arc::clone(&limiter.0);
         let subscription = cancel.subscribe(move || {
-            // A thread that checked before the interrupt held this lock. It is waiting by now, and wakes up.
+            // Acquire the lock first. A thread that checked for an interrupt just before this one is then already
+            // waiting, and cannot miss the notification.
             drop(shared.used.lock());
             shared.changed.notify_all();
             slots::cancel_all();
@@ -50,8 +54,8 @@ impl Limiter {
         Self(Arc::new(Shared { capacity, used, changed, cancel, reservation }))
     }
 
-    /// Waits for the slots of a test or a hook. Returns `None` once the run is interrupted. Calls `on_wait` when the
-    /// wait for other runs gets long.
+    /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
+    /// other runs hold the shared slots for a long time.
     pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Permit> {
         let Shared { capacity, used, changed, cancel, reservation } = &*self.0;
         let slots = weight.clamp(1, *capacity);
@@ -71,18 +75,18 @@ impl Limiter {
         Some(permit)
     }
 
-    /// Reserves `all` slots for a group of this `weight` and everything below it. Returns the limiter that grants the
-    /// slots to what is below.
+    /// Reserves `all` slots for a group and everything nested in it. The group itself uses `weight` of them. Returns a
+    /// limiter that grants the remaining slots to the nested tests and groups.
     pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Self> {
         let permit = self.acquire(all, on_wait)?;
-        // With too few slots, everything below still runs, one after the other.
+        // Leave at least one slot, so that the nested tests still run, one after the other, if slots are scarce.
         let capacity = permit.slots.saturating_sub(weight).max(1);
         Some(Self::new(capacity, &self.0.cancel, Some(permit)))
     }
 }
 
 impl Permit {
-    /// Whether it holds all slots, so that nothing else can run.
+    /// Whether this permit holds all slots, so that nothing else can run.
     pub(super) fn is_everything(&self) -> bool {
         let Shared { capacity, reservation, .. } = &*self.limiter.0;
         self.slots >= *capacity && reservation.as_ref().is_none_or(Self::is_everything)

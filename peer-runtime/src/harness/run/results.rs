@@ -51,7 +51,8 @@ impl<'a> Results<'a> {
         self.sink.send(Event::HookPassed { name: path.to_owned() });
     }
 
-    /// Reports a hook that did not pass. Returns the verdict for everything below it, which cannot run.
+    /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
+    /// run.
     pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> Verdict {
         let verdict = failed.problem.as_ref().map_or(Verdict::Failed, Verdict::of);
         let because = match &verdict {
@@ -62,8 +63,9 @@ impl<'a> Results<'a> {
         because
     }
 
-    /// Reports a failed init before the test as a result of its own, with everything that the attempt recorded. If the
-    /// test `failed` on an earlier attempt, that failure decides, and this attempt counts as skipped.
+    /// If an `init_per_testcase` hook failed, reports that as a separate result with all of the attempt's evidence.
+    /// `failed` says whether the test failed on an earlier attempt. If so, that failure determines the verdict, and
+    /// this attempt counts as skipped.
     pub(super) fn report_init(&self, outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
         match outcome.problem {
             Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
@@ -84,7 +86,7 @@ impl<'a> Results<'a> {
     /// Counts and reports a result.
     pub(super) fn finished(&self, mut finished: Finished) {
         if !finished.verdict.fails() && !self.keeps_output {
-            // The attempts before it failed, so they keep their output.
+            // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
             finished.attempts.last_mut().into_iter().for_each(|last| last.output.clear());
         }
         let (summary, with_result) = &mut *self.counted.lock();

@@ -1,21 +1,21 @@
-//! Retries: decides when a failed test runs again, and the verdict on all its attempts.
+//! Retries: decides whether a failed test runs again, and computes the verdict from all its attempts.
 
 use crate::harness::declare::Test;
 use crate::harness::outcome::{AttemptOutcome, Problem, Verdict, passes};
 
-/// How many lines of output an attempt keeps if another one follows.
+/// How many lines of output are kept from an attempt that is retried.
 const LINES: usize = 100;
 
 /// The attempts of a test, and the verdict on them.
 pub(super) struct Tried {
     pub(super) verdict: Verdict,
-    /// The attempts before the last one, with the end of their output.
+    /// The attempts before the last one. Each keeps only the last lines of its output.
     pub(super) attempts: Vec<AttemptOutcome>,
     pub(super) last: AttemptOutcome,
 }
 
-/// Runs `attempt` with its number until the test passes, no retries are left, or another attempt is pointless.
-/// `retried` receives each attempt that another one follows.
+/// Calls `attempt` with the attempt number until the test passes, no retries are left, or `is_pointless` returns true.
+/// `retried` receives each failed attempt that will be retried.
 pub(super) fn run(
     test: &Test,
     is_pointless: impl Fn() -> bool,
@@ -51,7 +51,7 @@ pub(super) fn run(
     unreachable!("there are fewer retries than numbers")
 }
 
-/// Whether a retry may pass. A failed init runs again only if the machine caused the failure.
+/// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine caused the failure.
 fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
     match problem {
         problem if passes(test, problem) => false,

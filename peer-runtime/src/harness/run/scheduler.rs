@@ -34,7 +34,7 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
         options.shuffle || plan.any(&|Branch { group, .. }| group.shuffle && (options.seeded || group.seed.is_none()));
     let seed = is_shuffled.then_some(options.seed);
     sink.send(Event::RunStarted { tests: tests.len(), seed, slots: options.slots });
-    // Subscribes first, so that the interrupt is reported before anything that it causes.
+    // Subscribe before the limiter does, so that the interrupt is reported before any of its consequences.
     let reported = {
         let sink = sink.clone();
         cancel.subscribe(move || sink.send(Event::Interrupted))
@@ -44,7 +44,7 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     let scheduler = Scheduler { options, cancel, sink, results };
     let surroundings = Surroundings { limit: scheduler.limit(TIMETRAP), ..Surroundings::default() };
     scheduler.group(plan, &Context { surroundings, limiter, round: None, owners: Vec::new() });
-    // If an interrupt is just being reported, this waits for its end.
+    // Unsubscribe. If an interrupt is being reported right now, this waits until that is done.
     drop((limited, reported));
     let interrupted = cancel.is_interrupted();
     if interrupted {
@@ -70,20 +70,21 @@ struct Scheduler<'a> {
     results: Results<'a>,
 }
 
-/// What everything below a group inherits from it.
+/// The state that a group passes down to its tests and nested groups.
 #[derive(Clone)]
 struct Context {
     surroundings: Surroundings,
     limiter: Limiter,
     /// The current round and the number of rounds of the innermost repeated group.
     round: Option<(u32, u32)>,
-    /// For each group with a scope: the path of the hook that reports name for it, and whether a linked peer of the
-    /// group went down.
+    /// One entry for each enclosing group that has a scope: the hook path under which the group is reported, and a flag
+    /// that is set when one of the group's linked peers goes down.
     owners: Vec<(String, Arc<AtomicBool>)>,
 }
 
 impl Context {
-    /// Returns why nothing below can run, if a linked peer of a group above went down.
+    /// If a linked peer of an enclosing group went down, returns the verdict with which the remaining tests are
+    /// skipped.
     fn crashed(&self) -> Option<Verdict> {
         let crashed = self.owners.iter().find(|(_, crashed)| crashed.load(Ordering::Relaxed));
         crashed.map(|(init, _)| Verdict::Skipped(SkippedBy::Init(init.clone())))
@@ -115,7 +116,7 @@ impl Scheduler<'_> {
         self.options.live.then(|| self.sink.show(name))
     }
 
-    /// Returns a callback that reports a long wait for slots of other runs.
+    /// Returns a callback that reports a long wait for slots that other runs hold.
     fn on_wait<'a>(&'a self, name: &'a str, kind: UnitKind) -> impl FnMut(&Wait) + 'a {
         move |wait| self.sink.send(Event::UnitWaiting { name: name.to_owned(), kind, wait: wait.clone() })
     }
@@ -146,7 +147,8 @@ impl Scheduler<'_> {
         total
     }
 
-    /// Reserves the slots of a group with a `weight`, and of everything below it.
+    /// If the group has a `weight`, reserves the slots for the group and everything nested in it. Returns the limiter
+    /// for the group's contents.
     fn reserve(&self, branch: &Branch, limiter: &Limiter) -> Option<Limiter> {
         if self.cancel.is_interrupted() || self.has_failed_fast() {
             return None;
@@ -156,7 +158,7 @@ impl Scheduler<'_> {
         limiter.reserve(weight, all, &mut self.on_wait(&init.path(), UnitKind::Hook))
     }
 
-    /// Runs one round of a group, between its init and its end. Both hooks use the same scope.
+    /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same scope.
     fn between(&self, branch: &Branch, context: &Context, round: u32) -> Tally {
         let Some(owner) = branch.owner() else { return self.round(branch, context, None, round) };
         let owner = &*owner.path();
@@ -179,7 +181,7 @@ impl Scheduler<'_> {
                 Err(mut failed) => {
                     let was_skipped = failed.problem.as_ref().is_some_and(Problem::is_skip);
                     let was_interrupted = matches!(failed.problem, Some(Problem::Interrupted));
-                    // The scope ends first, so that the report of the hook names a thread that is still blocked.
+                    // End the scope first, so that the hook's report can mention a thread that is still blocked.
                     scope.end(was_skipped, Some(&mut failed), (self.sink, owner));
                     let why = self.results.hook_failed(owner, *failed);
                     let tally = if was_interrupted { Tally::default() } else { self.skip_all(branch, &why) };
@@ -198,7 +200,7 @@ impl Scheduler<'_> {
         let mut failures = Vec::new();
         if let Some(end) = branch.end {
             let path = end.path();
-            // An end also runs after an interrupt. It gets no slot then.
+            // An end hook runs even after an interrupt. In that case it runs without a slot.
             let _permit = context.limiter.acquire(1, &mut self.on_wait(&path, UnitKind::Hook));
             failures.extend(self.hook(end, &mut scope, &context).err().map(|failed| (path, failed)));
         }
@@ -210,7 +212,7 @@ impl Scheduler<'_> {
         let crash = scope.unnoticed_crash();
         let crash_in_stop = scope.stop_peers();
         failures.extend(crash.or(crash_in_stop).map(|crash| (owner.to_owned(), crash)));
-        // This goes first, because a blocked thread is reported with the last failure.
+        // Put the crash first, so that it is not the last failure: a blocked thread is reported with the last failure.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
         tally.failed +=
             failures.iter().filter(|(_, failed)| !failed.problem.as_ref().is_some_and(Problem::is_skip)).count();
@@ -223,7 +225,8 @@ impl Scheduler<'_> {
         tally
     }
 
-    /// Runs a hook. Returns the fixtures, including that of the hook, or how the hook failed.
+    /// Runs a hook. On success, returns the inherited fixtures plus the hook's own fixture. On failure, returns the
+    /// hook's outcome.
     fn hook(
         &self,
         hook: &'static Hook,
@@ -253,7 +256,8 @@ impl Scheduler<'_> {
         let (context, is_sequence) = (&context, branch.group.sequence);
         let tally = &Mutex::new(Tally::default());
         thread::scope(|threads| {
-            // Why the rest of a sequence cannot run, or everything after the crash of an init's peer.
+            // The verdict for skipping the remaining items. It is set when a sequence has a failure, or when a peer of
+            // an init hook has crashed.
             let mut broken: Option<Verdict> = None;
             for item in self.order(branch, round) {
                 let permit = match item {
@@ -274,23 +278,23 @@ impl Scheduler<'_> {
                         None
                     }
                     (Item::Test(test), None, Some(permit)) => {
-                        // What follows would have to wait for it anyway.
+                        // Run the test on this thread if the following items would have to wait for it anyway.
                         let is_inline = is_sequence || permit.is_everything();
-                        // Shared, because a failed spawn drops its copy of the closure.
+                        // The permit is in an `Arc` because the closure is cloned, and a failed spawn drops its clone.
                         let permit = Arc::new(permit);
                         let run = move || {
                             let verdict = self.test(test, context);
                             drop(permit);
                             let mut tally = tally.lock();
                             tally.count(&verdict);
-                            // A failed init before the test counts as a failure.
+                            // A test that was skipped because its init hook failed counts as a failure.
                             tally.failed += usize::from(matches!(verdict, Verdict::Skipped(_)));
                             verdict
                         };
                         let spawned = !is_inline && thread::Builder::new().spawn_scoped(threads, run.clone()).is_ok();
                         (!spawned && run().fails()).then(|| test.path())
                     }
-                    // The run was interrupted, or has failed fast.
+                    // Start no test, because the run was interrupted or `--fail-fast` has stopped it.
                     (Item::Test(_), None, None) => None,
                     (Item::Group(inner), ..) => {
                         let nested = match &broken {
@@ -308,8 +312,8 @@ impl Scheduler<'_> {
         *tally.lock()
     }
 
-    /// Returns why the rest of a round cannot run, if a linked peer of this group or of one above went down. Reports a
-    /// crash in this group.
+    /// If a linked peer of this group or of an enclosing group went down, returns the verdict with which the rest of
+    /// the round is skipped. Also reports the crash if it happened in this group.
     fn crash(
         &self,
         branch: &Branch,
@@ -337,7 +341,7 @@ impl Scheduler<'_> {
     fn order<'a>(&self, branch: &'a Branch, round: u32) -> Vec<&'a Item> {
         let mut items: Vec<&Item> = branch.items.iter().collect();
         let group = branch.group;
-        // `--shuffle` does not change the order of sequences, whose tests depend on it.
+        // `--shuffle` does not reorder a sequence, because its tests depend on their order.
         if self.options.shuffle && !group.sequence || group.shuffle {
             let own = group.seed.filter(|_| !self.options.seeded);
             shuffled(&mut items, own.unwrap_or(self.options.seed), branch.name(), round);

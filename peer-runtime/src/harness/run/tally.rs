@@ -8,7 +8,7 @@ use crate::harness::outcome::Verdict;
 pub(super) struct Tally {
     pub(super) passed: usize,
     pub(super) failed: usize,
-    /// The init did not pass, or one of its linked peers went down. No further round follows.
+    /// Whether no further round may run, because the init hook did not pass or one of its linked peers went down.
     pub(super) stop: bool,
 }
 

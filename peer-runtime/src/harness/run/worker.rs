@@ -24,44 +24,44 @@ use crate::util::setting;
 use crate::util::threads;
 use crate::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
 
-/// From the moment when a test is abandoned, for example by its timetrap, until it has dropped what it owned. Then its
-/// end hooks run in any case.
+/// How long an abandoned test, such as one that exceeded its timetrap, gets to drop the values that it owns. After this
+/// time, its end hooks run anyway.
 const STOPPED_TEST: Duration = Duration::from_secs(1);
-/// From the end of a test's scope until its thread has ended; then the thread is abandoned.
+/// How long to wait for a test's thread to exit after its scope has ended. After this time, the thread is abandoned.
 const BLOCKED_TEST: Duration = Duration::from_secs(10);
-/// The same for a thread that did not stop when its test timed out.
+/// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
 const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
 
-/// Turns skips into failures.
+/// The environment variable that turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
 /// The result of a job.
 pub(super) type JobResult = Result<Option<Value>, Problem>;
-/// A job. It makes its future on the thread that runs it.
+/// A job for a worker: a closure that is called on the worker's thread to create the future to run.
 pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = JobResult>>> + Send>;
 
 /// What a job is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// An interrupt or the crash of a linked peer abandons it.
+    /// A normal job. It is abandoned on an interrupt, or when a linked peer crashes.
     Work,
-    /// Like [`Work`](Self::Work), and no other job follows.
+    /// Like [`Work`](Self::Work), but it is the worker's last job.
     OnlyWork,
-    /// No crash abandons it. After an interrupt it gets a share of the grace period.
+    /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of the grace period.
     Cleanup,
 }
 
 /// The events that the waiting thread receives.
 enum WorkerEvent {
     Crashed(String),
-    /// The job with this number has failed. Its nodes are looked at before `Done` follows.
+    /// The job with this number has failed. The worker thread now inspects the nodes, and then sends `Done`.
     Ending(u64),
     /// The job with this number has ended.
     Done(u64, JobResult, Box<Peers>),
     Interrupted,
-    /// The thread has dropped its runtime and ends.
+    /// The worker thread has dropped its runtime and is exiting.
     Released,
-    /// Where the newest job waits.
+    /// The source location at which the latest job is waiting.
     Place(Option<String>),
 }
 
@@ -69,7 +69,7 @@ struct Task {
     number: u64,
     job: Job,
     stop: Arc<Notify>,
-    /// Asks where the job waits.
+    /// Notified to ask the job at which source location it is waiting.
     look: Arc<Notify>,
     is_last: bool,
     poller: Poller,
@@ -80,21 +80,22 @@ pub(super) struct Worker {
     scope: Scope,
     tasks: Option<mpsc::Sender<Task>>,
     inbox: mpsc::Receiver<WorkerEvent>,
-    /// Stops the newest job.
+    /// Notified to stop the latest job.
     stop: Arc<Notify>,
     look: Arc<Notify>,
-    /// Set when the thread has started.
+    /// The worker thread. Set once the thread has started.
     thread: Arc<OnceLock<OwnThread>>,
-    /// The report of a linked peer that went down while no job was running that a crash abandons.
+    /// The exit report of a linked peer that went down while the worker was idle, or was running a job that crashes do
+    /// not abandon.
     crash: Option<String>,
     has_crashed: Arc<AtomicBool>,
     released: bool,
-    /// The newest job was abandoned and has not ended since.
+    /// Whether the latest job was abandoned and has not ended yet.
     is_busy: bool,
-    /// The deadline of [`settle`](Self::settle). Its first call for an abandoned job sets it.
+    /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after a job was abandoned.
     settle_by: Option<Deadline>,
     number: u64,
-    /// The test expects a panic, so no stacks are copied after one.
+    /// Whether the test expects a panic. If so, no stacks are captured after a panic.
     pub(super) should_panic: bool,
     peers: Peers,
     /// Why the thread could not be started.
@@ -104,8 +105,8 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker with its own scope, inside those of its groups. `show` receives the output live. Without it the
-    /// scope keeps the output.
+    /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show` receives the output
+    /// live. Without `show`, the scope stores the output.
     pub(super) fn new(
         name: &str,
         spec: RuntimeSpec,
@@ -130,7 +131,7 @@ impl Worker {
         Self { has_crashed, ..Self::within(name, spec, scope, (events, inbox), cancel) }
     }
 
-    /// Creates a worker in the same scope. Only the first worker receives the crashes of that scope.
+    /// Creates another worker in the same scope. Only the original worker is notified of crashes in that scope.
     pub(super) fn beside(&self, name: &str) -> Self {
         let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
         Self::within(name, spec, self.scope.clone(), mpsc::channel(), &self.cancel)
@@ -182,7 +183,7 @@ impl Worker {
         &self.scope
     }
 
-    /// Becomes true when a linked peer of the scope goes down.
+    /// Returns a flag that becomes true when a linked peer of the scope goes down.
     pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.has_crashed)
     }
@@ -200,7 +201,7 @@ impl Worker {
         self.stop = Arc::new(Notify::new());
         self.number += 1;
         let _watch = Peers::watch(&self.scope);
-        // The errors that a cleanup receives do not reach the test.
+        // Errors that a cleanup job receives do not count as seen by the test.
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
@@ -214,7 +215,8 @@ impl Worker {
             }
         };
         (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
-        // The peers of an abandoned job are taken before the job drops its calls.
+        // For an abandoned job, take the snapshot of the peers now, before the job is stopped and drops its pending
+        // calls.
         let (result, peers) = ended.unwrap_or_else(|problem| {
             let place = if cfg!(stacks) && problem.is_timeout() { self.place() } else { None };
             let peers = Peers::after(&self.scope, Some(&problem));
@@ -225,7 +227,7 @@ impl Worker {
             self.stop.notify_one();
         }
         match result {
-            // A skip in cleanup leaves out no test.
+            // A skip in a cleanup job is allowed, because it does not prevent any test from running.
             Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
                 self.scope.panics().take_skip();
                 Err(Problem::Returned(BodyError::other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
@@ -234,7 +236,7 @@ impl Worker {
         }
     }
 
-    /// Says where the newest job is. It blocks its thread, or waits in a future.
+    /// Returns the current source location of the latest job, whether it is blocking its thread or waiting in a future.
     fn place(&mut self) -> Option<String> {
         if let Some(place) = self.thread.get().and_then(|thread| thread.path()) {
             return Some(place);
@@ -250,14 +252,15 @@ impl Worker {
         None
     }
 
-    /// Waits for the newest job. The error says why the job is abandoned.
+    /// Waits for the latest job to end. If the job must be abandoned, the error gives the reason.
     fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
         let mut deadline = Deadline::of_user(limit);
         let mut expired = Problem::TimedOut(limit);
         let mut is_ending = false;
         loop {
             if is_ending {
-                // The look has time limits of its own, and nothing that happens now is the fault of the job.
+                // Lift the deadline: inspecting the nodes has its own time limits, and nothing that happens now is the
+                // job's fault.
                 deadline = Deadline::at(None);
             } else if let Some(grace) = self.cancel.cleanup_limit().filter(|grace| *grace < deadline.left())
                 && matches!(expired, Problem::TimedOut(_))
@@ -287,7 +290,7 @@ impl Worker {
     fn next_event(&self, deadline: Deadline) -> Result<WorkerEvent, RecvTimeoutError> {
         loop {
             match self.inbox.recv_timeout(deadline.left()) {
-                // This process was stopped during the wait, so the deadline is later now.
+                // This process was suspended during the wait, which has extended the deadline. Keep waiting.
                 Err(RecvTimeoutError::Timeout) if !deadline.left().is_zero() => {}
                 received => return received,
             }
@@ -311,7 +314,7 @@ impl Worker {
         }
     }
 
-    /// Waits a short time for an abandoned job to drop what it owned. Returns whether the thread is free.
+    /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the worker thread is free.
     pub(super) fn settle(&mut self) -> bool {
         let deadline = *self.settle_by.get_or_insert_with(|| Deadline::after(STOPPED_TEST));
         while self.is_busy
@@ -322,12 +325,14 @@ impl Worker {
         !self.is_busy
     }
 
-    /// Takes the peers as they were when the newest job ended or a crash was taken.
+    /// Takes the snapshot of the peers that was made when the latest job ended, or when `take_crash` last returned a
+    /// crash.
     pub(super) fn take_peers(&mut self) -> Peers {
         std::mem::take(&mut self.peers)
     }
 
-    /// Takes the report of a linked peer that went down while no job was running that a crash abandons.
+    /// Takes the exit report of a linked peer that went down while the worker was idle, or was running a job that
+    /// crashes do not abandon.
     pub(super) fn take_crash(&mut self) -> Option<String> {
         while let Ok(event) = self.inbox.try_recv() {
             self.note(event);
@@ -337,14 +342,14 @@ impl Worker {
         Some(report)
     }
 
-    /// Ends the scope. Its peers stop as their policies say. When the grace period of an interrupt is over, they are
-    /// killed.
+    /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
+    /// running at the end of the grace period are killed.
     pub(super) fn end_scope(&self, why: &str) {
         io_thread::handle().block_on(self.scope.end_before(why, Box::pin(self.cancel.grace_expired())));
     }
 
-    /// Waits a limited time until the thread has ended. The scope ended at `since`. Returns the limit if the thread is
-    /// still blocked.
+    /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
+    /// scope ended. Returns the limit if the thread is still blocked.
     pub(super) fn join(&mut self, since: Instant) -> Option<Duration> {
         self.stop.notify_one();
         self.tasks = None;
@@ -370,10 +375,12 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     scope.enter_for_good();
     scope::mark_thread_of_test();
     let _release = Release(events);
-    // Dropped before `_release` reports the end of the thread: from then on, sending a task fails.
+    // Declared after `_release`, so that the queue is dropped first. Once the thread's exit has been reported, sending
+    // a task therefore fails.
     let queue = tasks;
     let own = scope.clone();
-    // First, so that the threads of the runtime inherit it.
+    // Redirect this thread to the test's network before building the runtime, so that the runtime's threads inherit the
+    // redirection.
     let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
     match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
@@ -393,19 +400,20 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
                 if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
-                    // The harness creates some of these errors itself, and those have not settled the scope.
+                    // Settle the scope here, because errors that the harness created itself have not triggered that
+                    // yet.
                     scope::settle(scope);
                 }
                 let problem =
                     result.as_ref().err().filter(|problem| !(should_panic && problem.panic_message().is_some()));
-                // Fails, here and below, if the worker has gone.
+                // Sending fails, here and below, only if the `Worker` has been dropped.
                 if problem.is_some() {
                     let _ = events.send(WorkerEvent::Ending(number));
                 }
                 let peers = Box::new(Peers::after(scope, problem));
                 let _ = events.send(WorkerEvent::Done(number, result, peers));
-                // Without a job, a current-thread runtime runs nothing, so it can be dropped while the scope ends.
-                // After a stopped job it is dropped only when the scope has ended.
+                // A current-thread runtime runs nothing without a job, so after the last job it can be dropped while
+                // the scope is ending. If the job was stopped, keep the runtime until the scope has ended.
                 if is_last && !stopped && spec.flavor == Flavor::CurrentThread {
                     break;
                 }
@@ -414,7 +422,8 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
         }
         Err(error) => {
             if let Ok(Task { number, job, .. }) = queue.recv() {
-                // It may own fixtures that hold what the next attempt needs, such as the missing descriptors.
+                // Drop the job, because its fixtures may hold resources that the next attempt needs, such as the
+                // descriptors that are lacking now.
                 drop(job);
                 let _ = events.send(WorkerEvent::Done(number, Err(Problem::NotRun(error.to_string())), Box::default()));
             }
@@ -422,7 +431,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     }
 }
 
-/// Reports that the thread ends, even if tokio panics because it cannot start threads.
+/// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start threads.
 struct Release<'a>(&'a mpsc::Sender<WorkerEvent>);
 
 impl Drop for Release<'_> {

@@ -1,4 +1,5 @@
-//! Lets the running tests of stock libtest write their reports after SIGTERM. Then the process dies of that signal.
+//! Handles SIGTERM under stock libtest: lets the running tests write their reports, and then terminates the process
+//! with that signal.
 
 use std::io::Read;
 use std::os::unix::net::UnixStream;
@@ -18,7 +19,8 @@ static UNREPORTED: Mutex<usize> = Mutex::new(0);
 static REPORTED: Condvar = Condvar::new();
 
 static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
-    // A cancelled job sends SIGINT, and nextest forwards it. Without nextest, Ctrl-C ends libtest at once.
+    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
+    // terminates libtest at once.
     let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
     let watched = UnixStream::pair().and_then(|(reader, writer)| {
         threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
@@ -29,7 +31,8 @@ static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     Cancel::default()
 });
 
-/// Runs and reports a test. After a signal it does not return, since libtest would start the next test.
+/// Calls `test`, which runs and reports one test. After a signal, this function never returns, because libtest would
+/// start the next test.
 pub(super) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
     let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
     *count() += 1;

@@ -1,11 +1,11 @@
-//! The readings and the logged errors of a node in `summary.json`. `docs/src/formats.md` documents the fields.
+//! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md` documents the fields.
 
 use crate::harness::outcome::node_facts::{ErrorLine, ErrorLines};
 use crate::harness::report::object::Object;
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
 use crate::util::sanitize;
 
-/// Adds the fields to the object of a node.
+/// Adds the logged errors and the resource usage to the JSON object of a node.
 pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, errors: &ErrorLines) -> Object<'a> {
     let node = node.with_all("errors", errors.kept.iter().map(error)).with("other_errors", errors.left_out);
     let Some(Limits { descriptors, resident, memory, listeners }) = limits else { return node };

@@ -21,7 +21,7 @@ use crate::origin::Footprint;
 use crate::stacks::{NodeStacks, Stack};
 use crate::util::sanitize;
 
-/// The most excerpts of source code.
+/// The maximum number of source code excerpts in a summary.
 const EXCERPTS: usize = 200;
 
 pub(super) struct Summary<'a> {
@@ -111,9 +111,10 @@ impl Summary<'_> {
             .with_some("at", cause.before().map(|before| self.failed_at.saturating_sub(before).as_secs_f64()))
     }
 
-    /// The source code at the locations of the cause, then at those of the stacks.
+    /// Returns source code excerpts, first for the locations in the cause, then for the locations in the stacks.
     fn sources<'a>(&'a self, failure: Option<&'a str>, stacks: &'a [NodeStacks]) -> Vec<Object<'a>> {
-        // The same path means another file in an older release, or in an installed program.
+        // Skip nodes that run an older release or an installed program, because their source paths do not refer to this
+        // workspace's files.
         let foreign = self.nodes.iter().filter(|node| !node.is_of_workspace);
         let foreign: Vec<_> =
             foreign.flat_map(|node| [Some(&*node.name), self.last.labels.of(&node.name)]).flatten().collect();

@@ -1,4 +1,5 @@
-//! `timeline.jsonl`: what the test and its nodes printed and did, in one order. `docs/src/formats.md` documents the fields.
+//! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time. `docs/src/formats.md`
+//! documents the fields.
 
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
@@ -18,11 +19,11 @@ use crate::scope::{Line, LineKind};
 use crate::stacks::Connection;
 use crate::util::sanitize;
 
-/// The version of both JSON files of a bundle. New fields and kinds do not change it.
+/// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
 pub(super) const VERSION: u32 = 1;
 
 pub(super) struct Timeline<'a> {
-    /// Like all times, counted from the start of the attempt.
+    /// The time of the failure. Like all times in the timeline, it is measured from the start of the attempt.
     pub(super) failed_at: Duration,
     events: Vec<Event<'a>>,
 }
@@ -31,7 +32,7 @@ struct Event<'a> {
     at: Duration,
     took: Option<Duration>,
     node: &'a str,
-    /// The nodes of a band.
+    /// For a band (a long-lasting fault), the nodes that it affects.
     nodes: Option<&'a [String]>,
     kind: &'static str,
     text: Cow<'a, str>,
@@ -40,7 +41,7 @@ struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
-    /// An event of the test itself.
+    /// Creates an event that belongs to the test itself, not to a node.
     fn new(at: Duration, kind: &'static str, text: impl Into<Cow<'a, str>>) -> Self {
         Self { at, took: None, node: "", nodes: None, kind, text: text.into(), is_error: false }
     }
@@ -49,7 +50,8 @@ impl<'a> Event<'a> {
 impl<'a> Timeline<'a> {
     pub(super) fn of(result: &'a Rendered<'_>, last: &'a AttemptOutcome, nodes: &[Footprint]) -> Self {
         let since = last.peers.since.unwrap_or_else(Instant::now);
-        // A time-out is dated after the stacks were taken, and the snapshots before.
+        // Use the earliest time: a timeout gets its timestamp after the stacks were captured, whereas the snapshots
+        // were taken before that.
         let failed_at = nodes.iter().map(|node| node.at).chain(last.failed_at).min();
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();
@@ -96,7 +98,7 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// What a peer did. `crash` says why its last process crashed, if it did.
+/// Returns the events for a peer's activities. `crash` is the reason why the peer's last process crashed, if it did.
 fn activities<'a>(peer: &'a Snapshot, crash: Option<&str>, since: Instant) -> Vec<Event<'a>> {
     let activities = peer.activities(since);
     let last_end = activities.iter().rposition(|activity| activity.kind == ActivityKind::End);
@@ -120,7 +122,7 @@ fn activities<'a>(peer: &'a Snapshot, crash: Option<&str>, since: Instant) -> Ve
     events
 }
 
-/// A line of the console.
+/// Returns the event for a line of console output.
 fn output<'a>(line: &'a Line, result: &Rendered<'_>, last: &AttemptOutcome) -> Event<'a> {
     let kind = match line.kind {
         LineKind::Fault => "fault",
@@ -131,7 +133,8 @@ fn output<'a>(line: &'a Line, result: &Rendered<'_>, last: &AttemptOutcome) -> E
     Event { node: local(&line.node), is_error: is_error(line), ..Event::new(line.at, kind, &line.text) }
 }
 
-/// Whether the panic at this location is a finding, a failure or the reason of a crash. Otherwise it was caught or expected.
+/// Whether the panic at the location `at` is reported as a finding, a failure or the reason for a crash. Any other
+/// panic was caught or expected.
 fn is_reported(at: &str, result: &Rendered<'_>, last: &AttemptOutcome) -> bool {
     let findings = last.first_cause.iter().flat_map(|cause| &cause.proofs).chain(&last.asides);
     let mut found = findings.flat_map(|it| match &it.finding {
@@ -145,7 +148,7 @@ fn is_reported(at: &str, result: &Rendered<'_>, last: &AttemptOutcome) -> bool {
         || result.details.nodes.all().any(|(node, _)| node.crash.as_ref().is_some_and(|why| mentions(why, at)))
 }
 
-/// What the test itself did.
+/// Returns the event for something that the test itself printed or tried.
 fn of_test<'a>(entry: &'a Entry, since: Instant, labels: &Labels) -> Event<'a> {
     let time = |at: &Instant| at.saturating_duration_since(since);
     match entry {
@@ -165,7 +168,7 @@ fn of_test<'a>(entry: &'a Entry, since: Instant, labels: &Labels) -> Event<'a> {
     }
 }
 
-/// A connection of the test to a node.
+/// Returns the event for a connection from the test to a node.
 fn connection<'a>(Connection { node, port, seen, unanswered_since }: &Connection, since: Instant) -> Event<'a> {
     let time = |at: Instant| at.saturating_duration_since(since);
     let first = time(unanswered_since.map_or(seen[0], |sent| sent.min(seen[0])));

@@ -9,23 +9,23 @@ use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
 use crate::util::timeouts;
 use crate::util::truncate;
 
-/// How many lines the headline adds to the first one.
+/// The maximum number of message lines that a headline includes after the first line.
 const ANNOUNCED: usize = 4;
 
-/// The beginnings of the lines in which `assert_eq!` shows both values.
+/// The prefixes of the two lines in which `assert_eq!` shows the compared values.
 const SIDES: [&str; 2] = ["left: ", "right: "];
 
-/// After this line, the error of a barrier lists the participants that did not arrive.
+/// In a barrier error, the participants that did not arrive are listed after this line.
 const MISSING: &str = "missing:";
 
 /// What went wrong in an attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cause {
-    /// What went wrong on a node before that.
+    /// What went wrong on a node before the test or hook failed.
     first: Option<FirstCause>,
-    /// The test or hook, and where and how it failed.
+    /// The opening phrase, which names the test or hook and says where and how it failed.
     subject: String,
-    /// The message of the test, the hook or the node. May be empty.
+    /// The failure message from the test, the hook or the node. May be empty.
     what: String,
     /// The text that replaces `what` in the headline, if any.
     short: Option<String>,
@@ -48,12 +48,12 @@ impl Cause {
         Self { subject: format!("{unexpected}peer test `{name}` {}", cause.subject), ..cause }
     }
 
-    /// The cause of the failure of a plain test. The standard library prints the backtrace of its panic.
+    /// The cause of a plain test's failure. It has no backtrace, because the standard library prints one for the panic.
     pub(crate) fn of_plain_test(name: &str, problem: &Problem) -> Self {
         let at = problem.location().map(|location| format!(" at {location}")).unwrap_or_default();
         match problem {
             Problem::Panicked(_) => Self::new(format!("test `{name}` panicked{at}"), &problem.to_string()),
-            // Whether libtest has passed the test is unknown.
+            // Say only that the run fails, because it is unknown whether libtest has passed the test.
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
                 Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
             }
@@ -76,12 +76,12 @@ impl Cause {
         Self { subject: subject.into(), what: what.to_owned(), ..Self::default() }
     }
 
-    /// Adds what went wrong on a node before.
+    /// Adds the first cause: what went wrong on a node before the failure.
     pub(crate) fn after(self, first: Option<FirstCause>) -> Self {
         Self { first, ..self }
     }
 
-    /// Says what went wrong on a node before, and how long before.
+    /// Renders the first cause, and how much later the test failed.
     fn before(&self, in_one_line: bool) -> String {
         let Some(first) = &self.first else { return String::new() };
         let before = first.before().filter(|_| in_one_line || findings::is_one_event(first));
@@ -126,7 +126,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The cause, still without the name of the test.
+/// Returns the cause of a test's failure, with a subject that does not include the test name yet.
 fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
     let place = test.place;
     let bare = |text: String| Cause::new(text, "");
@@ -181,7 +181,7 @@ fn text(problem: Option<&Problem>) -> String {
     problem.map(ToString::to_string).unwrap_or_default()
 }
 
-/// Names a hook that did not pass, and where it failed or else where it is defined.
+/// Names a hook that did not pass, with the location of its failure, or else the location of its definition.
 fn hook_subject(name: &str, problem: &Problem) -> String {
     let verb = if problem.is_skip() { "skipped" } else { "failed" };
     match (problem.location(), Hook::find(name)) {
@@ -195,7 +195,7 @@ fn backtrace(problem: &Problem) -> Option<String> {
     problem.recorded_panic()?.backtrace()
 }
 
-/// Indents text, after shortening one that is too long.
+/// Truncates `text` if it is too long, and indents each line.
 fn indent(text: &str) -> String {
     truncate::text(text).lines().map(|line| format!("  {line}")).collect::<Vec<_>>().join("\n")
 }

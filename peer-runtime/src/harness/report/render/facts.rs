@@ -6,10 +6,10 @@ use crate::harness::outcome::node_facts::{ErrorLine, NodeFacts, Pressure};
 use crate::os::limits::{MemoryLimit, Usage};
 use crate::util::sanitize;
 
-/// How many findings about limits are shown.
+/// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;
 
-/// At most eight lines, and none for healthy nodes.
+/// Renders the facts in at most eight lines. Returns no lines if all nodes are healthy.
 pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
     let (shown, others) = facts.pressures.split_at(PRESSURES.min(facts.pressures.len()));
     let mut lines: Vec<String> = shown.iter().map(|(found, nodes)| pressure(found, nodes)).collect();

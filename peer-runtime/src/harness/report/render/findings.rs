@@ -10,14 +10,14 @@ use crate::util::timeouts::tenths;
 
 const UNKNOWN: &str = "the cause is unknown";
 
-/// The block that begins a report.
+/// Renders the first cause as the block of text that opens a report.
 pub(crate) fn block(cause: &FirstCause) -> String {
     let mut parts = Vec::new();
     for (at, proof) in cause.proofs.iter().enumerate() {
         parts.push(format!("{}{}", if at == 0 { "" } else { "also, " }, counted(proof, !is_one_event(cause))));
     }
     for path in &cause.paths {
-        // The proof has the lines of a request that ends in it.
+        // If the request or call is waiting at a point that a proof already shows, do not repeat the source lines.
         let is_shown = |party| cause.proofs.iter().flat_map(|it| it.finding.parties()).any(|it| it.is_alike(party));
         parts.push(match (&path.finding, path.finding.parties()) {
             (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
@@ -31,7 +31,8 @@ pub(crate) fn block(cause: &FirstCause) -> String {
         .into_iter()
         .filter(|(_, all)| !all.is_empty());
     let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
-    // The place of a call, or of the test, says what it says. A request could be taken for an accusation.
+    // State that the cause is unknown if there is no finding, or if the leading finding is a request, which a reader
+    // could mistake for blame. The location of a call or of the test needs no such remark.
     if matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
@@ -42,12 +43,12 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     parts.join("\n")
 }
 
-/// Whether the block has nothing but an event, so that the failure can say how much later it came.
+/// Whether the cause is a single exit or panic, so that the report can say how much later the test failed.
 pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
     cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
 }
 
-/// The cause in one line. `None` if the failure of the test says more.
+/// Renders the cause in one line. Returns `None` if there is no finding to put before the test's own failure.
 pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
     if cause.class() != Class::Proof && cause.facts.has_exhausted().is_some() {
         return facts::lines(&cause.facts).into_iter().next();
@@ -75,7 +76,7 @@ pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
     })
 }
 
-/// A finding that may have nothing to do with the failure, as a comment.
+/// Renders a finding that may be unrelated to the failure, for the report's comments.
 pub(crate) fn aside(aside: &Counted) -> String {
     match aside.finding {
         Finding::Panic(_) => counted(aside, true),
@@ -139,7 +140,8 @@ fn runs(Call { node, function, place, .. }: &Call) -> String {
 }
 
 fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
-    // The function that a closure or an async block calls says more than the one that has spawned it.
+    // Prefer a function other than `main`: the function that a closure or an async block calls is more informative than
+    // the function that spawned it.
     let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
     let function = frames.clone().find(|it| it.function != "main").or(frames.next());
     let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Renders what a report shows after the cause of a failure: the nodes, and the output of all of them in one timeline.
+//! Renders the part of a failure report that follows the cause: the list of nodes, and their merged output.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::origin::{Description, Snapshot};
 use crate::scope::{Line, LineKind};
 use crate::util::sanitize;
 
-/// How many bands a text report lists, the newest ones.
+/// The maximum number of bands (long-lasting faults) that a text report lists. The newest are shown.
 const BANDS: usize = 30;
 
 /// The descriptions of the peers of a test.
@@ -23,7 +23,7 @@ pub(crate) struct Described {
     pub(crate) own: Vec<Description>,
     /// The barriers at which the test itself waited, and for how long.
     pub(crate) barriers: Vec<String>,
-    /// The peers of its groups.
+    /// The peers of the test's groups.
     pub(crate) of_groups: Vec<Description>,
     /// The peers that other tests have started.
     pub(crate) shared: Vec<Description>,
@@ -37,25 +37,26 @@ impl Described {
         Self { own, barriers: peers.barriers.clone(), of_groups, shared }
     }
 
-    /// All peers, each with whether other tests share it.
+    /// Iterates over all peers. The flag is true for a peer that is shared with other tests.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&Description, bool)> {
         let shared = self.of_groups.iter().chain(&self.shared);
         self.own.iter().map(|node| (node, false)).chain(shared.map(|node| (node, true)))
     }
 }
 
-/// Describes a peer. Adds to each call where it is, and the functions that a cast runs.
+/// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started
+/// by a cast.
 fn described(peer: &Snapshot, running: &[FunctionPlace]) -> Description {
     let mut description = peer.description();
     let mut running: Vec<_> = running.iter().filter(|(node, ..)| node == peer.name()).collect();
-    // The call of a rank has its number after the path.
+    // Ignore the rank number that follows the function path in the name of a rank's call.
     let is_it = |call: &str, function: &str| call.split(' ').next() == Some(function);
     for call in &mut description.calls {
         let called = call.trim_matches('`').replace('`', " ");
         if let Some(at) = running.iter().position(|(_, function, _)| is_it(&called, function)) {
             let (_, function, path) = running.remove(at);
             let end = function.len() + 1;
-            // Behind the name, which is in backquotes.
+            // Insert the location after the function name, which is enclosed in backticks.
             if let Some(end) = call[end..].find('`').map(|more| end + more + 1) {
                 call.insert_str(end, &format!(" {}", innermost(path)));
             }
@@ -67,7 +68,7 @@ fn described(peer: &Snapshot, running: &[FunctionPlace]) -> Description {
     description
 }
 
-/// The first line of a path.
+/// The first line of a call path, which is its innermost frame.
 fn innermost(path: &str) -> &str {
     path.lines().next().unwrap_or_default()
 }
@@ -76,13 +77,13 @@ fn innermost(path: &str) -> &str {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Details<'a> {
     pub(crate) directory: Option<&'a Path>,
-    /// The page of the bundle.
+    /// The path of the bundle's HTML page.
     pub(crate) bundle: Option<PathBuf>,
     pub(crate) comments: Vec<String>,
     pub(crate) bands: &'a [BandSpan],
     pub(crate) nodes: Described,
     pub(crate) output: &'a [Line],
-    /// Whether the report repeats what was shown live. Only that of a bundle does.
+    /// Whether the report repeats output that was already shown live. Only the report in a bundle does.
     pub(crate) repeats: bool,
     pub(crate) labels: Labels,
     /// When the attempt failed, counted from its start.
@@ -103,7 +104,7 @@ impl<'a> Details<'a> {
         self.facts(palette) + &self.timeline(palette) + &rerun
     }
 
-    /// What the column of the output calls each node.
+    /// The short name of each node, for the node column of the output.
     pub(crate) fn short_names(&self) -> ShortNames<'_> {
         let nodes = self.nodes.all().map(|(node, _)| &*node.id.name);
         ShortNames::of(nodes.chain(self.lines().map(|line| line.node.as_str())), &self.labels)
@@ -154,7 +155,7 @@ impl<'a> Details<'a> {
         let _ = writeln!(text, "\n{} node{plural}{whose}:", nodes.len());
         let names = self.short_names();
         for node in nodes {
-            // A node that is down shows its last output here, unless the timeline contains its output.
+            // Show the last output of a node that is down, unless the timeline already contains that node's output.
             let has_lines = self.lines().any(|line| local(&line.node) == local(&node.node));
             let whole = if has_lines || node.is_running { node.head() } else { node.to_string() };
             let title = node.title();
@@ -176,7 +177,7 @@ impl<'a> Details<'a> {
         let mut failed_at = self.failed_at;
         for line in self.lines() {
             text.extend(failed_at.take_if(|at| *at < line.at).map(mark));
-            // A line that has colors keeps them.
+            // Color error lines red, unless a line already has its own colors.
             let is_red = palette == Palette::Colored && !line.text.contains('\u{1b}') && is_error(line);
             let said = if is_red { &palette.bad(&line.text) } else { &line.text };
             let _ = match &*line.node {
@@ -194,7 +195,7 @@ pub(crate) fn is_error(line: &Line) -> bool {
     line.kind == LineKind::Output && log_lines::is_error(&sanitize::text(&line.text))
 }
 
-/// A time as all reports show it: `1.234s`.
+/// Formats a duration in the style of all reports, such as `1.234s`.
 pub(crate) fn seconds(duration: Duration) -> String {
     format!("{:.3}s", duration.as_secs_f64())
 }

@@ -1,4 +1,4 @@
-//! The texts of notes, and of tests and hooks that run for a long time.
+//! Renders notes, and the status of long-running tests and hooks.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -32,7 +32,8 @@ pub(crate) fn blocked(Blocked { hook, after }: &Blocked) -> String {
     format!("{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes")
 }
 
-/// A line of output that is shown at once. It keeps the name, since tests that run at the same time have equal labels.
+/// Prefixes a line of live output with its node's label. The line keeps the node name, because concurrent tests use the
+/// same labels.
 pub(crate) fn live(label: Option<&str>, line: &str) -> String {
     label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
 }
@@ -42,7 +43,7 @@ pub(crate) fn dropped(lines: usize) -> String {
     format!("{lines} lines were dropped here: standard output was read too slowly")
 }
 
-/// The line that nextest looks for.
+/// Formats the `Error:` line that nextest shows as the reason for a failure.
 pub(crate) fn error_line(headline: &str) -> String {
     format!("Error: {headline}")
 }
@@ -76,7 +77,7 @@ pub(crate) struct NodeActivity {
     pub(crate) name: String,
     pub(crate) label: Option<Arc<str>>,
     pub(crate) state: String,
-    /// The state of the node, and what it is doing.
+    /// A description of the node's state and its current activity.
     pub(crate) doing: String,
 }
 
@@ -91,7 +92,7 @@ impl Activity {
         Self { nodes, barriers: barriers.iter().map(|barrier| labels.apply(barrier)).collect() }
     }
 
-    /// One line for each barrier and each node.
+    /// Renders one line for each barrier and for each node.
     pub(crate) fn text(&self) -> String {
         let mut text = String::new();
         for barrier in &self.barriers {

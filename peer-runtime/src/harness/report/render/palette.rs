@@ -8,7 +8,7 @@ use anstyle::{AnsiColor, Style};
 use crate::harness::outcome::Verdict;
 use crate::util::sanitize;
 
-/// The colors of nodes, used in turn. No other text has them.
+/// The colors that are assigned to nodes in rotation. No other text uses these colors.
 const NODES: [AnsiColor; 6] = [
     AnsiColor::Cyan,
     AnsiColor::Magenta,
@@ -31,7 +31,7 @@ impl Palette {
         if colored { Self::Colored } else { Self::Plain }
     }
 
-    /// Makes text safe to print on a terminal. `Colored` keeps the colors that the text has.
+    /// Makes text safe to print on a terminal. `Colored` preserves the color codes in the text.
     pub(crate) fn sanitize(self, text: &str) -> Cow<'_, str> {
         match self {
             Self::Plain => sanitize::text(text),

@@ -1,4 +1,4 @@
-//! A result that is rendered once, for all reports.
+//! Renders the result of a test or a hook once, for use by all report formats.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ pub(crate) struct Rendered<'a> {
     pub(crate) finished: &'a Finished,
     /// The number of the last attempt, from 1.
     pub(crate) attempt: usize,
-    /// The time of the last attempt.
+    /// The duration of the last attempt.
     pub(crate) took: Duration,
     /// What went wrong and where. For a flaky test, the first failure.
     pub(crate) cause: Option<String>,
@@ -38,21 +38,21 @@ pub(crate) struct Rendered<'a> {
     pub(crate) blocked: Vec<String>,
 }
 
-/// An attempt that failed and was not the last one.
+/// A failed attempt that was retried.
 pub(crate) struct Earlier<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) cause: String,
     pub(crate) headline: String,
     pub(crate) directory: Option<&'a Path>,
-    /// The page of its bundle.
+    /// The path of the HTML page in the attempt's bundle.
     pub(crate) bundle: Option<PathBuf>,
-    /// The last lines that its peers printed.
+    /// The last lines that the attempt's peers printed.
     pub(crate) output: &'a [Line],
     labels: &'a Labels,
 }
 
 impl Earlier<'_> {
-    /// The cause, the directory, the bundle and the output.
+    /// Renders the attempt's cause, directory, bundle and output.
     pub(crate) fn text(&self) -> String {
         let directory = self.directory.map(|directory| format!("\n  its directory: {}", directory.display()));
         let bundle = self.bundle.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
@@ -90,7 +90,7 @@ impl<'a> Rendered<'a> {
         }
     }
 
-    /// The cause, and the threads that are still blocked.
+    /// Renders the cause, followed by the threads that are still blocked.
     pub(crate) fn cause_text(&self) -> String {
         let cause = self.cause.as_deref().unwrap_or_default();
         self.blocked.iter().fold(format!("{cause}\n"), |text, blocked| text + "  " + blocked + "\n")
@@ -107,7 +107,7 @@ impl<'a> Rendered<'a> {
         text
     }
 
-    /// The whole text report of a failure. It begins with the name.
+    /// Renders the complete text report of a failure, starting with a heading that names the test or hook.
     pub(crate) fn failure(&self, palette: Palette) -> String {
         let attempt = (self.attempt > 1).then(|| format!("attempt {}", self.attempt));
         let which: Vec<String> = attempt.into_iter().chain(round(self.finished)).collect();
@@ -147,7 +147,7 @@ fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> 
     }
 }
 
-/// The comments include whatever failed besides the cause.
+/// Collects the details of the last attempt. Any failures besides the main cause are added as comments.
 fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
     let later = last.later.iter().map(|(hook, problem)| Cause::of_hook(hook, problem).to_string());
     let lost_skip = last.lost_skip.iter().map(|why| {
@@ -179,15 +179,18 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
     }
 }
 
-/// When an attempt failed, counted from its start. `None` if it failed only by what was found after its end.
+/// When an attempt failed, measured from its start. `None` if the failure was detected only after the attempt had
+/// ended.
 fn failed_at(attempt: &AttemptOutcome) -> Option<Duration> {
-    // A time-out is dated after the stacks were taken, and the snapshots before.
+    // Use the earliest time: a timeout gets its timestamp after the stacks were captured, whereas the snapshots were
+    // taken before that.
     let Peers { since, own, of_groups, shared, .. } = &attempt.peers;
     let at = own.iter().chain(of_groups).chain(shared).map(Snapshot::at).fold(attempt.failed_at?, Instant::min);
     Some(at.saturating_duration_since((*since)?))
 }
 
-/// The command that runs a test again. A hook has none, nor has a test that needs the earlier ones of its sequence.
+/// The command that reruns a test. Returns `None` for a hook, and for a test that depends on earlier tests in its
+/// sequence.
 fn rerun(finished: &Finished, last: &AttemptOutcome) -> Option<String> {
     let ignored = match finished.test {
         Some(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => Ignored::of(test),
@@ -197,7 +200,7 @@ fn rerun(finished: &Finished, last: &AttemptOutcome) -> Option<String> {
     rerun::with_variables(&finished.name, ignored, last.seed)
 }
 
-/// Says that a test of a sequence ran alone, since that may be why it failed.
+/// Returns a remark if a test in a sequence ran without the tests before it, because that may be why it failed.
 fn alone(finished: &Finished) -> String {
     let test = finished.test.filter(|_| runner::is_process_per_test());
     let which = match test.map_or(0, before_in_sequence) {
@@ -213,7 +216,7 @@ pub(crate) fn round(finished: &Finished) -> Option<String> {
     (finished.rounds > 1).then(|| format!("round {} of {}", finished.round, finished.rounds))
 }
 
-/// The verdict in the line of a test, in libtest's words.
+/// The verdict as it appears in a test's result line, in libtest's wording.
 pub(crate) fn word(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Passed => "ok".to_owned(),
@@ -230,7 +233,8 @@ pub(crate) fn word(verdict: &Verdict) -> String {
     }
 }
 
-/// Why a test was skipped, in one line. A second line could look like that of another test.
+/// Why a test was skipped. The reason is joined into one line, because a second line could be mistaken for another
+/// test's result.
 pub(crate) fn skip_reason(verdict: &Verdict) -> Option<String> {
     let why = match verdict {
         Verdict::Ignored(why) => why.clone(),

@@ -1,17 +1,19 @@
-//! What a column of output and a lane of the page call a node.
+//! Short node names, for the node column of the output and for the timeline lanes on a bundle's page.
 
 use super::palette::Palette;
 use crate::diag::labels::Labels;
 
-/// How many characters of the word before a number a short name has at most, the last ones.
+/// If a short name consists of a word and a number, the maximum length of the word in characters. The end of a longer
+/// word is kept.
 const WORD: usize = 12;
 
-/// The name of each node, and its short name. The position decides the color.
+/// Pairs each node name with its short name. A node's position in the list determines its color.
 #[derive(Debug)]
 pub(crate) struct ShortNames<'a>(Vec<(&'a str, String)>);
 
 impl<'a> ShortNames<'a> {
-    /// A node has its label, or else the part of its name that distinguishes it from the others.
+    /// Computes the short names. A node's short name is its label, or else the part of its name that distinguishes it
+    /// from the other nodes.
     pub(super) fn of(nodes: impl Iterator<Item = &'a str>, labels: &Labels) -> Self {
         let mut names: Vec<&str> = Vec::new();
         for name in nodes {
@@ -33,7 +35,8 @@ impl<'a> ShortNames<'a> {
         number.map_or_else(|| text.to_owned(), |number| palette.node(number, text))
     }
 
-    /// The short name, padded to the longest one and a space. Empty if there is only one node.
+    /// The node's short name, padded to the width of the longest short name and followed by a space. Empty if there is
+    /// only one node.
     pub(super) fn column(&self, node: &str, palette: Palette) -> String {
         if self.0.len() == 1 {
             return String::new();
@@ -43,13 +46,13 @@ impl<'a> ShortNames<'a> {
     }
 }
 
-/// A name without its host, which is not known while a node boots.
+/// Strips the host from a node name. The host is not known while a node is booting.
 pub(crate) fn local(name: &str) -> &str {
     name.split_once('@').map_or(name, |(local, _)| local)
 }
 
-/// Removes from each name the first and the last words that all names share. Keeps the whole names if that leaves
-/// nothing of one. A number alone would look like an index, so it keeps the word before it.
+/// Removes the leading and trailing words that all names share. If a name would become empty, all names are kept whole.
+/// If only a number remains, the word before it is kept too, because a bare number would look like an index.
 fn distinguishing(names: &[&str]) -> Vec<String> {
     let words: Vec<Vec<&str>> = names.iter().map(|name| name.split('-').collect()).collect();
     let whole = || names.iter().map(|name| (*name).to_owned()).collect();

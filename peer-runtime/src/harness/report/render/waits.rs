@@ -6,18 +6,19 @@ use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Chain, Cycle, End, Link, Party, State, WaitKind, WayOut};
 use crate::util::timeouts::tenths;
 
-/// How many members of a cycle are shown, and how many names of a list.
+/// The maximum number of cycle members that are shown, and the maximum number of names in a list.
 const MEMBERS: usize = 12;
 const NAMES: usize = 5;
 
-/// A thread or a task, and those that it waits for.
+/// Renders a wait chain: a thread or a task, followed by the threads and tasks that it waits for.
 pub(super) fn chain(chain: &Chain) -> String {
     let Some(first) = chain.parties.first() else { return String::new() };
     let (kind, does) = (first.kind(), first.state.words());
     format!("{} has a {kind} that {does}, {}{}", first.node, first.trace.path(), steps(chain, 1))
 }
 
-/// The parties of a chain from this position on, and its end. Each line begins with a line break.
+/// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each line is preceded by
+/// a newline.
 pub(super) fn steps(chain: &Chain, from: usize) -> String {
     let mut text = String::new();
     for (at, party) in chain.parties.iter().enumerate().skip(from) {
@@ -115,7 +116,7 @@ fn title(cycle: &Cycle) -> String {
     let kind = member.kind();
     let kinds =
         if cycle.members.iter().all(|it| it.kind() == kind) { format!("{kind}s") } else { "threads and tasks".into() };
-    // Something else than a timer may end it, and no request is known to suffer from it.
+    // Say "may have" if something other than a timer could end the cycle, and no request is known to be blocked by it.
     let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request { "may have" } else { "has" };
     match (others, cycle.members.len(), member.state) {
         ([_, ..], ..) => format!("{first} {what} a deadlock with {}: their {kinds} wait for each other", list(others)),
@@ -127,7 +128,7 @@ fn title(cycle: &Cycle) -> String {
     }
 }
 
-/// The nodes of a cycle, each once.
+/// The nodes that take part in a cycle, without duplicates.
 fn nodes(cycle: &Cycle) -> Vec<&NodeId> {
     let mut nodes = Vec::new();
     for member in &cycle.members {
@@ -138,7 +139,7 @@ fn nodes(cycle: &Cycle) -> Vec<&NodeId> {
     nodes
 }
 
-/// `a, b and c`.
+/// Formats a list as `a, b and c`.
 pub(super) fn list(all: &[impl ToString]) -> String {
     let mut names: Vec<String> = all.iter().take(NAMES).map(ToString::to_string).collect();
     names.extend((all.len() > NAMES).then(|| format!("{} more", all.len() - NAMES)));

@@ -1,4 +1,4 @@
-//! Runs an attempt as a trial of the nemesis, and again for each candidate of the shrinker.
+//! Runs an attempt as a nemesis trial, and reruns the test for each candidate schedule during shrinking.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
@@ -19,12 +19,13 @@ use crate::util::sanitize;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
-/// Call it before the first test or hook runs.
+/// Starts tracking histories. Must be called before the first test or hook runs.
 pub(crate) fn prepare() {
     crate::nemesis::watch_histories();
 }
 
-/// `run` runs the test once, and calls its argument with the new scope.
+/// Runs one attempt of `test`. If it fails, adds the nemesis's schedule to the outcome, and shrinks the schedule on
+/// request. `run` must run the test once, and call its argument with the new scope.
 pub(crate) fn attempt(
     test: &Test,
     sink: &EventSink,
@@ -51,7 +52,7 @@ pub(crate) fn attempt(
     let (path, ignored) = (test.path(), rerun::Ignored::of(test));
     let command = rerun::command(&path, ignored).unwrap_or_else(|| rerun::directly(&path, ignored));
     let mut replay = Replay { file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
-    // The nemesis has refused an invalid value.
+    // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
     if let Ok(Some(limit)) = shrink_limit() {
         let mut rerun = Rerun { test, sink, is_pointless, run, symptom };
         rerun.progress(&format!(
@@ -76,7 +77,8 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
             Err(error) => outcome.comments.push(format!("cannot save `{name}.bin`: {error}")),
         }
         if let Some((history::Verdict::Invalid(why), rows)) = history.checked() {
-            // The explanation may quote the time-out of a client. That is no reason to blame a node that waits now.
+            // The checker's explanation may quote a client's timeout. That is no reason to blame a node that happens to
+            // be waiting now, so keep only proofs.
             if outcome.problem.as_ref().is_some_and(|problem| problem.to_string().contains(&why)) {
                 outcome.first_cause.take_if(|cause| cause.class() != Class::Proof);
                 outcome.first_cause.iter_mut().for_each(|cause| cause.paths.clear());
@@ -106,18 +108,19 @@ fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
     format!("{how} {}{rate}{steps}", faults(schedule))
 }
 
-/// What two failures must share to count as the same one.
+/// The properties that two failures must share in order to count as the same failure.
 #[derive(PartialEq)]
 struct Symptom {
     verdict: Verdict,
     location: Option<String>,
-    /// A crash and a cluster that does not recover both fail at the call of the nemesis.
+    /// Whether the failure is a timeout. This separates a cluster that does not recover from a crash, because both fail
+    /// at the source location of the nemesis call.
     is_timeout: bool,
     checks: Vec<Discriminant<history::Verdict>>,
 }
 
 impl Symptom {
-    /// `None` unless the attempt failed.
+    /// Returns the symptom of a failed attempt, or `None` if the attempt did not fail.
     fn of(test: &Test, outcome: &AttemptOutcome, trial: &Trial) -> Option<Self> {
         let problem = outcome.problem.as_ref();
         Some(Self {
@@ -150,7 +153,7 @@ impl<R: Fn(&dyn Fn(&Scope)) -> AttemptOutcome> Subject for Rerun<'_, R> {
         }
         let trial = Arc::new(Trial { candidate: Some(schedule.clone()), ..Trial::default() });
         let outcome = (self.run)(&|scope| trial.watch(scope));
-        // Only the first failure is reported.
+        // Remove the rerun's directory, because only the original failure is reported.
         if let Some(directory) = outcome.directory.as_ref().filter(|directory| directory.exists())
             && let Err(error) = std::fs::remove_dir_all(directory)
         {
