@@ -1,6 +1,7 @@
-//! The origin's side: one control process per peer, and the handle to it.
+//! The code that runs in the origin: one control process per peer, and the handle to that control process.
 //!
-//! It knows nodes only by the protocol, and scopes only as the [`Owner`](crate::api::owner::Owner) of a peer.
+//! This module talks to nodes only through the protocol, and sees a scope only as the
+//! [`Owner`](crate::api::owner::Owner) of a peer.
 
 mod address;
 mod backtraces;

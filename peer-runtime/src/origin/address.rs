@@ -1,4 +1,4 @@
-//! Where a test reaches a peer.
+//! The host and the IP address at which a test can reach a peer.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,22 +10,22 @@ use crate::process::host::HostConnection;
 use crate::util::name;
 
 pub(super) fn ip(peer: &Incarnation) -> IpAddr {
-    // The start has refused an invalid address.
+    // The error can be ignored here, because an invalid address has already made the start of the peer fail.
     let chosen = ip::of_peer(&peer.identity.options).ok().flatten();
     chosen.or_else(|| Some(peer.process.host_address()?.ip)).unwrap_or_else(ip::own)
 }
 
-/// The name of its host, if that is not this machine.
+/// Returns the host name of the peer, or `None` if the peer runs on this machine.
 pub(super) fn other_host(peer: &Incarnation) -> Option<&str> {
-    // A peer in a network has a host name of its own.
+    // A peer in a `network` has its own host name, so a different name does not mean a different machine.
     let host = &peer.link.hello.get().filter(|_| peer.identity.options.endpoint().is_none())?.host;
     (*host != name::short_host() && *host != name::full_host()).then_some(host)
 }
 
-/// Returns an error of `operation` if the peer runs where the origin cannot reach its process.
+/// Fails with an error for `operation` if the peer runs where the origin cannot reach the peer's process.
 pub(super) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Error> {
     if peer.identity.options.on.is_some() {
-        return Ok(()); // Its relay reaches it.
+        return Ok(()); // The relay on that host can reach the process.
     }
     let launcher = peer.identity.options.exec.as_ref().and_then(Exec::launcher);
     let place = match (launcher, other_host(peer)) {
@@ -37,12 +37,13 @@ pub(super) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Erro
     Err(peer.error(ErrorKind::BadOption, operation, what).hint("do this in a `#[remote]` function"))
 }
 
-/// The id of its process, if that runs on this machine.
+/// Returns the process id of the peer, if the peer runs on this machine.
 pub(super) fn local_pid(peer: &Incarnation) -> Option<u32> {
     (peer.process.is_here() && check_here(peer, "").is_ok()).then(|| peer.identity.os_pid())
 }
 
-/// Says that loopback does not reach this peer, if that is so.
+/// Returns a hint for the user if the peer's host has its own loopback interface, so that 127.0.0.1 does not reach the
+/// peer.
 pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     peer.process.host_address().filter(|host| host.has_own_loopback)?;
     let back = if ip::own().is_loopback() { "; it reaches peers on this machine only if you set PEER_IP" } else { "" };
@@ -54,14 +55,15 @@ pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     })
 }
 
-/// The condition of `ready`, with the address of a peer on another host or in a network in place of 127.0.0.1.
+/// Returns the condition of the option `ready`. For a peer on another host or in a network, 127.0.0.1 in the condition
+/// is replaced with the peer's address.
 pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
     let ready = options.ready.clone().unwrap_or_default();
     let refuse = |problem| {
         Error::option("ready", &ready, problem).hint("use `Ready::Line`, or a `Ready::Probe`, which runs there")
     };
     let chosen = ip::of_peer(options).ok().flatten();
-    // `None` for a peer in the network of this machine.
+    // Returns the address of the peer, or `None` if the peer uses the network of this machine.
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),
         (None, Some(host)) if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() => {

@@ -1,5 +1,5 @@
-//! Backtraces of panics in a node. The origin fetches a backtrace when it is read. Before it stops the node, it fetches
-//! all that may still be read.
+//! Backtraces of panics in a node. The origin fetches a backtrace from the node only when the backtrace is first read.
+//! Before stopping the node, the origin fetches every backtrace that may still be read.
 
 use std::sync::{Arc, LazyLock};
 
@@ -15,7 +15,7 @@ use crate::util::io_thread;
 use crate::util::threads;
 use crate::util::timeouts::{BACKTRACE, Deadline};
 
-/// Makes `panic`, which `peer` has reported, fetch its backtrace from there.
+/// Sets up `panic`, which `peer` has reported, to fetch its backtrace from that peer on demand.
 pub(crate) fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let of = Arc::downgrade(peer);
     let backtrace = panic.fetch_with(move |number| of.upgrade().map(|peer| fetch(&peer, number)).unwrap_or_default());
@@ -28,13 +28,14 @@ fn fetch(peer: &Incarnation, panic: u64) -> String {
     of_panic(peer, panic, Deadline::after(BACKTRACE))
 }
 
-/// Asks for what [`backtrace`](crate::diag::panic::backtrace) returns in the peer.
+/// Asks the peer for the backtrace of a panic, as returned by [`backtrace`](crate::diag::panic::backtrace).
 pub(super) fn of_panic(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
     let found = ask(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&found).into_owned()
 }
 
-/// Asks where the async functions wait that the peer runs. Returns the name and the place of each.
+/// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
+/// function.
 pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
@@ -44,13 +45,13 @@ pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Vec<u8> {
     ask(peer, deadline, &|seq| ToPeer::Stacks { seq })
 }
 
-/// Asks whether the program has caught its last panic from this place.
+/// Asks the peer whether its program has caught the most recent panic at this source location.
 pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
 }
 
-/// Asks a peer. Returns nothing if it does not answer, or is no node of Rust. This may block a thread of a runtime, so it waits
-/// without tokio.
+/// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer or is not a Rust
+/// node. The wait does not use tokio, because this function may block a runtime thread.
 fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToPeer<'a>) -> Vec<u8> {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
     let may_answer = is_rust && !peer.link.is_first_edition && !peer.pause.is_paused() && !peer.process.is_stopped();

@@ -10,7 +10,7 @@ use crate::diag::reason::Reason;
 use crate::protocol::wire::message::{self, ToPeer};
 use crate::util::truncate;
 
-/// The most bytes of a message besides its text. The limit of a message is at least 4,096 bytes.
+/// Maximum size in bytes of a barrier message without its text. The frame limit is always at least 4,096 bytes.
 const REST: usize = 2_048;
 
 pub(super) fn arrive(
@@ -26,7 +26,8 @@ pub(super) fn arrive(
     let answer: AnswerFn = Box::new(move |verdict| {
         arrived.history.add(ActivityKind::Barrier, barrier, since);
         let verdict = fitting(verdict, arrived.link.frame_limit);
-        // Fails if the connection is closed: then the node has ended, and so has its wait.
+        // The send fails if the connection is closed. In that case the node has exited and no longer waits for the
+        // answer.
         arrived.link.outbox.send(&message::small(&ToPeer::Barrier { id, verdict }));
     });
     let who = Who::Node(Arc::clone(&peer.identity.name));
@@ -38,7 +39,7 @@ pub(super) fn withdraw(peer: &Incarnation, id: u64) {
     peer.owner.withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
 }
 
-/// Shortens the text to what the connection takes.
+/// Truncates the text of the verdict so that the message fits into the frame limit of the connection.
 fn fitting(mut verdict: Verdict, limit: usize) -> Verdict {
     let room = limit.saturating_sub(REST);
     if let Verdict::Broken(Broken { text, output, .. }) = &mut verdict {
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
     use crate::diag::error::Break;
 
-    /// A frame beyond the limit would end the node.
+    /// A frame that exceeds the limit would make the node exit.
     #[test]
     fn a_long_explanation_is_truncated_to_the_frame_limit() {
         let reason = Reason::Protocol("no magic".repeat(100));

@@ -1,4 +1,4 @@
-//! Starts a peer: takes the name and the port, and spawns the process and its control process.
+//! Starts a peer: reserves its name and its port, then spawns its OS process and its control process.
 
 use std::fmt;
 use std::future::Future;
@@ -47,7 +47,7 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::name::{self, Reservation};
 
-/// The start of a peer: a `'static` future that begins at its first poll. If it is dropped before it completes, the
+/// A `'static` future that starts a peer when it is first polled. If the future is dropped before it completes, the
 /// peer is killed.
 ///
 /// ```
@@ -79,14 +79,14 @@ impl fmt::Debug for Start {
     }
 }
 
-/// Ends a peer whose start was dropped.
+/// A guard that kills the peer if the `Start` future is dropped before it completes.
 struct Unfinished(Option<Peer>);
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
         if let Some(peer) = &self.0 {
             let current = peer.current();
-            // Fails if it has ended.
+            // The request fails if the peer has already exited.
             let _ = current.life.request_stop(Request::Abandon(Reason::Stopped));
             if let Some(stay) = current.identity.stay() {
                 io_thread::spawn(async move {
@@ -100,12 +100,13 @@ impl Drop for Unfinished {
 
 pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) -> Start {
     let mut options = given.clone();
-    // At once, so that peers get their endpoints in the order of the calls.
+    // Assign the endpoint before the future is polled, so that peers get their endpoints in the order of the `start`
+    // calls.
     if let Err(error) = owner.place(&mut options) {
         return Start::failed(error);
     }
     Start(Box::pin(async move {
-        // Not on the I/O thread, since `post_process_args` is code of the user.
+        // This must not run on the I/O thread, because `post_process_args` is user code.
         let launch_spec = resolve::first(given, options, owner, linked).await?;
         let (early, spawned) = oneshot::channel();
         let starting = launch_spec.owner.starting();
@@ -129,7 +130,7 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) 
                     Err(error)
                 }
             };
-            // Fails if the start was dropped. That drops `begun`, which ends the peer.
+            // The send fails if the `Start` future was dropped. `begun` is then dropped too, which kills the peer.
             let _ = early.send(begun);
             drop(starting);
         });
@@ -142,7 +143,7 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) 
     }))
 }
 
-/// Ends the host that was made for a peer that did not start.
+/// Releases the host that was created for a peer that failed to start.
 async fn leave_host(launch_spec: &LaunchSpec) {
     if let Some(stay) = Stay::of(&launch_spec.options) {
         stay.leave().await;
@@ -164,7 +165,7 @@ pub(super) async fn begin(
     let connected = tokio::select! {
         biased;
         connected = host::connect(name, options) => connected,
-        // A host may take long to answer.
+        // Connecting to a host can take a long time, so give up when the scope ends.
         () = launch_spec.owner.until_ended() => {
             return Err(Error::new(ErrorKind::NoScope, Operation::Start, "its test or group ended").on(node));
         }
@@ -183,14 +184,14 @@ pub(super) async fn begin(
             request.current_dir.clone_from(&directory);
         }
     }
-    // Only with the reservation: until then, another peer may be running in this directory.
+    // Copy the files only after the name is reserved. Until then, another peer may be running in this directory.
     let kept = own_files::copy(options, &launch_spec.copied, host.as_ref(), request.current_dir.as_deref()).await;
     let kept = kept.map_err(|error| error.on(&*node))?;
     let erlang =
         erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
     let spec = erlang.complete(spec);
-    // An Erlang node has got more flags.
+    // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command line.
     let command_line = if *kind == PeerKind::Erlang {
         launch::command_line(&request).into()
     } else {
@@ -294,7 +295,8 @@ async fn spawn(
     };
     let spawned = match host {
         Some(host) => {
-            // Two launchers may lead to the same machine. Its keeper finds that out by the plain name.
+            // Two launchers may lead to the same machine. The keeper on that machine detects a name clash by comparing
+            // the names without their location.
             let is_named = location.as_ref().is_some_and(Location::is_named);
             host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
         }
@@ -307,13 +309,13 @@ async fn spawn(
     })
 }
 
-/// The full name of a peer until it has reported its own.
+/// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
 fn first_name(options: &StartOptions, name: &str) -> String {
     let own = if options.longnames == Some(true) { name::full_host() } else { name::short_host() };
     let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
     let host = match (&options.host, &options.exec) {
         (Some(host), _) => host.clone(),
-        // Behind a prefix it may run anywhere.
+        // A peer that is started through a command prefix may run on any host.
         (None, _) if options.on.is_some() => "nohost".to_owned(),
         (None, Some(exec)) if !exec.args.is_empty() => "nohost".to_owned(),
         (None, _) => own,
@@ -329,7 +331,7 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
     };
     let keeps_terminal = !options.relays_console() && options.connection != Connection::StandardIo;
     let mut token = [0; 32];
-    // With one system call; `random` would make one for each byte.
+    // `fill_bytes` needs one system call, whereas `random` would make one for each byte.
     UnwrapErr(SysRng).fill_bytes(&mut token);
     BootSpec {
         protocol: PROTOCOL,
@@ -340,7 +342,7 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         token,
         connect,
         build: os::build_id(),
-        // `verify` has checked that it fits.
+        // `verify` has already checked that the limit fits into a `u32`.
         frame_limit: u32::try_from(options.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
         input: options.input == crate::api::options::Input::Fed,

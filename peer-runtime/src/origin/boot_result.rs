@@ -33,7 +33,7 @@ impl BootWaiter {
         self.send(peer, Ok(peer.identity.node()));
     }
 
-    /// `readiness` is the condition that did not hold yet.
+    /// Reports a failed boot. `readiness` is the `ready` condition that was still unmet, if any.
     pub(super) fn fail(self, peer: &Incarnation, readiness: Option<&Readiness>, reason: &Reason) {
         let failure = BootFailure::Down {
             phase: phase(peer, readiness),
@@ -50,14 +50,14 @@ impl BootWaiter {
 
     fn send(self, peer: &Incarnation, outcome: Result<String, Error>) {
         match self {
-            // Fails if the start was dropped, and the peer with it.
+            // The send fails if the `Start` future was dropped, which has also killed the peer.
             Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
             Self::Notify(notify) => notify.send(peer.identity.options.name.as_deref().unwrap_or_default(), outcome),
         }
     }
 }
 
-/// How far the boot had got.
+/// Returns the phase that the boot had reached when it failed.
 fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
     if let Some(problem) = peer.erlang.boot_problem() {
         return BootPhase::Erlang(problem);

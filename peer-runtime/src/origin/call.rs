@@ -1,4 +1,4 @@
-//! A call as its caller sees it: a future.
+//! The future that represents a remote call on the caller's side.
 
 use std::fmt;
 use std::future::Future;
@@ -28,11 +28,11 @@ use crate::util::timeouts::{CALL, Deadline};
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
 const PAUSED: &str = "the node is paused; call `resume()`";
 
-/// A call: a `'static` future that sends the call at its first poll.
+/// A `'static` future for a remote call. The call is sent when the future is first polled.
 ///
-/// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) create it. It waits 5 s, unless
-/// [`timeout`](Self::timeout) sets another limit. A call that timed out or was dropped continues in the node, and
-/// reports show it until it ends.
+/// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) return this future. It waits 5 s for the
+/// result, unless [`timeout`](Self::timeout) sets another limit. After a timeout or a drop of the future, the function
+/// keeps running in the node, and reports show the call until the function finishes.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -51,7 +51,8 @@ pub struct Call<R> {
     decode: fn(&[u8]) -> Result<R, String>,
 }
 
-/// The part of a call that does not depend on the type of its result, so that it is compiled once.
+/// The part of a call that does not depend on the result type. It is a separate type so that its code is compiled only
+/// once.
 struct UntypedCall {
     peer: Arc<Incarnation>,
     function: Arc<str>,
@@ -82,7 +83,7 @@ impl<R> Call<R> {
         Self { call: UntypedCall { peer, function: function.into(), timeout: CALL, to_message_pack, state }, decode }
     }
 
-    /// Sets the time limit, from the first poll. It can be [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.call.timeout = timeout;
         self
@@ -104,7 +105,7 @@ impl UntypedCall {
         self.state = CallState::Done;
         self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
         let answer = self.peer.link.calls.add(seq, &self.function, Deadline::of_user(self.timeout));
-        // If the connection is closed, the call receives the reason as its answer.
+        // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
         self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
         self.state = CallState::Sent { seq, answer };
@@ -123,7 +124,8 @@ impl UntypedCall {
             }
             CallState::Sent { answer, .. } => match Pin::new(answer).poll(cx) {
                 Poll::Pending => return Poll::Pending,
-                // The table answers every call that it removes.
+                // The table of pending calls answers every call before removing it, so this fallback is not expected to
+                // apply.
                 Poll::Ready(answer) => answer.unwrap_or(CallAnswer::TimedOut),
             },
             CallState::Unsent { .. } | CallState::Done => {
@@ -224,7 +226,7 @@ impl<R> fmt::Debug for Call<R> {
     }
 }
 
-/// What to do if a node has no such function. `answer` is the text of its refusal.
+/// Returns the hint for a call to a function that the node does not have. `answer` is the node's error text.
 fn undef_hint(function: &str, answer: &str) -> &'static str {
     if function.contains("{{closure}}") {
         "a node cannot run a closure: call a `#[remote]` function"

@@ -1,4 +1,4 @@
-//! The options that a restart cannot change. One that is left out stays, and a different one is refused.
+//! The options that a restart cannot change. An omitted option keeps its old value, and a different value is rejected.
 
 use std::fmt::Debug;
 
@@ -8,7 +8,7 @@ use crate::api::ip;
 use crate::api::options::{Exec, Host, Launcher, StartOptions};
 use crate::diag::error::{Error, ErrorKind};
 
-/// Completes the options of a restart with those that the user has set for the peer, and that stay.
+/// Completes the options of a restart with the peer's original options that persist across restarts.
 pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
     let (given, now) = (&*old.given, &*old.options);
     inherit_program(&mut new, given);
@@ -23,7 +23,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     if let Some(host) = new.on.as_ref().filter(|host| new.on != given.on && new.on != now.on && !is_here(host)) {
         return Err(refusal("on", &host.to_string(), now.on.as_ref().map(Host::to_string)));
     }
-    // A path on another host is not relative to the directory of the origin.
+    // A path on another host is not relative to the origin's working directory, so leave it unchanged.
     let absolute = |path| now.on.is_none().then(|| std::path::absolute(path).ok()).flatten();
     let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
     same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
@@ -44,7 +44,8 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     Ok(StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, ports, ..new })
 }
 
-/// These can change. But their defaults would replace a server by the test executable, and return before it is ready.
+/// Keeps the old program and the old `ready` if `new` omits them. A restart may change both, but their defaults would
+/// run the test executable instead of the server, and would not wait until the server is ready.
 fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
     if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
         (new.exec, new.program, new.erlang) = (given.exec.clone(), given.program.clone(), given.erlang.clone());
@@ -68,7 +69,8 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     })
 }
 
-/// A prefix may change, for example its image, as long as nothing shows that it leads to another host.
+/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
+/// such as the container image, may change.
 fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     let host =
         |options: &StartOptions| options.exec.as_ref().and_then(Location::of_prefix).map(|host| host.to_string());

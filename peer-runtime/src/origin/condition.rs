@@ -1,4 +1,4 @@
-//! Finds out whether the process of a peer has begun to end, before its exit status arrives.
+//! Detects that the process of a peer has begun to exit, before the exit status arrives.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -9,25 +9,28 @@ use crate::protocol::wire::keeper::{Condition, Look};
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 
-/// Between two looks at a process that seems to be ending. No event reports that a signal handler has returned.
+/// Interval between two checks of a process that seems to be exiting. Polling is needed because no event reports that a
+/// signal handler has returned.
 const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
-/// How many looks may follow the deadline.
+/// Maximum number of additional checks after the deadline has passed.
 const SPARE_LOOKS: u32 = 10;
 
-/// Completes when the process is healthy, or has seemed to be ending for [`LOOK_AT_CRASH`]. Usually its exit comes first.
+/// Checks the process repeatedly, until it is healthy or has seemed to be exiting for [`LOOK_AT_CRASH`]. A process that
+/// is exiting usually exits before that time is over.
 pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
-    // The console or the connection may have reported a crash a moment ago.
+    // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
     let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(look).await;
         if !peer.process.is_here() {
-            // Output may have arrived together with the answer of the relay.
+            // Output may have arrived together with the relay's answer, so handle that output first.
             io_thread::arrived().await;
         }
         let condition = record(peer, of_process);
-        // A handler gets its whole time, even if another sign has come first.
+        // Restart the deadline when a crash handler is first seen, so that the handler gets the full time even after an
+        // earlier sign of a crash.
         if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
@@ -35,7 +38,8 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             return condition;
         }
         if deadline.left().is_zero() {
-            // One look that could not stop the thread of a handler does not outweigh those that have found it.
+            // If earlier checks found a crash handler, retry when this check merely failed to stop the handler's
+            // thread.
             if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
                 return condition;
             }
@@ -45,18 +49,20 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     }
 }
 
-/// Looks once, from any thread, and returns whether the process seems to be ending. If so, its end is dated no later
-/// than now.
+/// Checks once whether the process seems to be exiting. If so, the recorded start of the exit is no later than now. Can
+/// be called from any thread.
 pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
     record(peer, peer.process.condition(Look::Gentle)) != Condition::Healthy
 }
 
-/// Adds what the origin knows to the condition of the process, and records since when it is not healthy.
+/// Combines the condition of the process with the origin's own evidence, and records when the process stopped being
+/// healthy.
 fn record(peer: &Incarnation, of_process: Condition) -> Condition {
     let condition = match of_process {
         Condition::Ending => Condition::Ending,
         _ if is_writing_dump(peer) => Condition::Ending,
-        // It was healthy when the pause began, and cannot leave a signal handler now.
+        // A paused process counts as healthy: it was healthy when the pause began, and it cannot return from a signal
+        // handler while paused.
         _ if peer.pause.is_paused() => Condition::Healthy,
         Condition::Healthy if is_suspect(peer) => Condition::Suspect,
         other => other,
@@ -76,7 +82,8 @@ fn is_ending(pid: u32) -> bool {
     os::awaits_crash_signal(pid, false) || os::is_dumping_core(pid) || os::processes::is_exiting(pid)
 }
 
-/// These signs prove nothing: a server may survive a fault, and a child may have printed the panic or written the dump.
+/// Whether there is any sign of a crash. None of these signs is proof: a server may survive a fault, and a child
+/// process may have printed the panic or written the dump.
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
         || peer.erlang.dump().is_some()

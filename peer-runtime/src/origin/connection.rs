@@ -1,4 +1,4 @@
-//! Reads the connection of one peer: frames, and text on its console.
+//! Reads the frames and the console text that one peer sends.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -29,40 +29,42 @@ use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
 use crate::util::buffers;
 use crate::util::io_thread;
 
-/// The most bytes that are read after the end of a peer, if a child continues to write. A pipe or a socket holds less.
+/// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing. This is more than a
+/// pipe or a socket can buffer.
 const DRAINED: usize = 8 << 20;
 
 #[derive(Debug)]
 pub(super) enum ConnectionEvent {
     Hello,
     Started,
-    /// A program is ready.
+    /// The `ready` condition of the peer is met.
     Ready,
-    /// It missed its heartbeats.
+    /// The peer has missed its heartbeats.
     Silent,
-    /// The connection ended; with a reason if the peer broke the protocol, or the origin failed.
+    /// The connection has ended. There is a reason if the peer violated the protocol or if the origin itself failed.
     Ended(Option<Reason>),
 }
 
-/// What all readers of one peer share.
+/// State that all reader tasks of one peer share.
 #[derive(Clone)]
 pub(super) struct ConnectionContext {
     pub(super) peer: Arc<Incarnation>,
     pub(super) token: [u8; 32],
     pub(super) events: mpsc::UnboundedSender<ConnectionEvent>,
-    /// Set whenever something arrives.
+    /// Set whenever data arrives from the peer.
     pub(super) heard: Arc<AtomicBool>,
-    /// Turns true when the process has ended.
+    /// Becomes `true` when the process has exited.
     pub(super) ending: watch::Receiver<bool>,
-    /// Set if the peer speaks another dialect.
+    /// A message hook, set if the peer does not speak the Rust dialect of the protocol.
     pub(super) intercept: Option<Intercept>,
 }
 
-/// Sees each message and its payload first. Returns whether it has handled them.
+/// A hook that sees each message and its payload before the default handling. Returns `true` if it has handled the
+/// message.
 type Intercept = fn(&ConnectionContext, &ToOrigin<'_>, &[u8]) -> bool;
 
 impl ConnectionContext {
-    /// Attaches the ends of a peer's pipes, and sends the boot specification, its first frame.
+    /// Attaches the origin's ends of the peer's pipes, and sends the boot specification as the first frame.
     pub(super) fn attach(
         self,
         stdin: OwnedFd,
@@ -74,8 +76,8 @@ impl ConnectionContext {
     ) -> io::Result<()> {
         self.relay(console, tasks)?;
         let Some(frames) = frames else {
-            // The pipe is empty, so it takes the whole frame. `EPIPE` means that the process has ended: its exit status
-            // says more.
+            // The pipe is empty, so one write sends the whole frame. `EPIPE` means that the process has exited. Ignore
+            // that error, because the exit status is more informative.
             match rustix::io::write(&stdin, boot) {
                 Ok(_) | Err(rustix::io::Errno::PIPE) => {}
                 Err(error) => return Err(error.into()),
@@ -92,7 +94,7 @@ impl ConnectionContext {
         Ok(())
     }
 
-    /// Relays the console, if it has a pipe of its own.
+    /// Starts relaying the console output, if the console has its own pipe.
     pub(super) fn relay(&self, console: Option<OwnedFd>, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
         if let Some(console) = console {
             let (peer, console) = (Arc::clone(&self.peer), Reader::new(console)?);
@@ -120,7 +122,7 @@ impl ConnectionContext {
     }
 
     pub(super) fn report(&self, event: ConnectionEvent) {
-        // Fails if the control process has ended.
+        // The send fails if the control process has already finished.
         let _ = self.events.send(event);
     }
 
@@ -142,10 +144,11 @@ pub(super) struct FrameReader {
 }
 
 impl FrameReader {
-    /// Handles what arrives until the connection ends, or the process has ended and all is handled.
+    /// Handles incoming data until the connection closes, or until the process has exited and all remaining data is
+    /// handled.
     pub(super) async fn run(mut self) {
         let mut ending = self.context.ending.clone();
-        // Outside the loop, so that a message does not register and remove a waiter.
+        // Create this future outside the loop, to avoid registering and removing a waiter for every message.
         let mut ended = pin!(io_thread::is_set(&mut ending));
         let mut is_full = false;
         let why = loop {
@@ -157,11 +160,11 @@ impl FrameReader {
                 Ok(_) => {}
                 Err(reason) => break Some(reason),
             }
-            // After the callers are woken: it sends a packet.
+            // Acknowledge only after waking the callers, because the acknowledgement sends a packet.
             if self.stream.is_delayed() {
                 self.reader.acknowledge();
             }
-            // A peer that sends without pause must not keep the I/O thread busy.
+            // Yield, so that a peer that sends continuously cannot monopolize the I/O thread.
             if is_full {
                 tokio::task::yield_now().await;
             }
@@ -184,7 +187,8 @@ impl FrameReader {
         self.context.report(ConnectionEvent::Ended(why));
     }
 
-    /// Reads what has arrived, without waiting for the end of the stream, which a child may keep open.
+    /// Reads the data that has already arrived. Does not wait for the end of the stream, because a child process may
+    /// keep the stream open.
     fn drain(&mut self) -> Result<(), Reason> {
         let mut drained = 0;
         while drained < DRAINED
@@ -219,13 +223,14 @@ impl FrameReader {
     }
 }
 
-/// What follows a message.
+/// What the reader must do after handling a message.
 #[derive(PartialEq, Eq)]
 enum Next {
     Frames,
-    /// The control task must run first: a test that receives the next message may call the node at once.
+    /// Let the control task run before reading on, because a test that receives the next message may call the node
+    /// immediately.
     ControlTask,
-    /// It was the last message.
+    /// That was the last message. The rest of the stream is console text.
     Text,
 }
 
@@ -234,22 +239,23 @@ pub(super) fn greet(peer: &Incarnation, hello: Hello) {
     if peer.process.has_descendant(hello.os_pid) {
         *peer.link.behind_prefix.lock() = Some(hello.os_pid);
     }
-    // Set once: a second hello is a protocol error.
+    // This cannot fail, because a second hello is rejected as a protocol error.
     let _ = peer.link.hello.set(hello);
 }
 
-/// Ends call `seq` with its answer.
+/// Completes the call number `seq` with `answer`.
 pub(super) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     if let Some((function, since)) = peer.link.calls.answer(seq, answer) {
         peer.history.add(ActivityKind::Call, function, since);
     }
 }
 
-/// Passes output on to the console. If it contains the notice of a crash, copies the stack of the waiting node first.
+/// Forwards output to the console. If the output contains a crash notice, first copies the stack of the crashing node,
+/// which waits for that copy.
 fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
     let Some((line, notice)) = CrashNotice::find(bytes) else { return peer.console.print(source, bytes) };
     peer.crash_site.look(peer.identity.os_pid(), notice);
-    // Fails if the connection is closed: then the node ends after a while.
+    // The send fails if the connection is closed. The node then stops waiting after a while and exits.
     peer.link.outbox.send(&message::small(&ToPeer::Seen));
     peer.console.print(source, &bytes[..line.start]);
     peer.console.print(source, &bytes[line.end..]);
@@ -299,8 +305,8 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
     Ok(Next::Frames)
 }
 
-/// Relays a peer's console until it ends, or until the process has ended and all is read. `seen` receives the output up
-/// to the end of the process.
+/// Relays a peer's console output until the pipe closes, or until the process has exited and the remaining output is
+/// read. `seen` is called with the output that is read before the process exits.
 pub(super) async fn relay_console(
     peer: Arc<Incarnation>,
     source: Source,
@@ -323,7 +329,7 @@ pub(super) async fn relay_console(
         };
         print(&peer, source, &joiner.push(&buffer[..bytes]));
         seen(&buffer[..bytes]);
-        // A peer that prints without pause must not keep the I/O thread busy.
+        // Yield, so that a peer that prints continuously cannot monopolize the I/O thread.
         if bytes == buffer.len() {
             tokio::task::yield_now().await;
         }
@@ -342,8 +348,8 @@ pub(super) async fn relay_console(
     }
 }
 
-/// Pings a node whose console has closed. If it has closed all descriptors, its blocked read keeps the socket open until
-/// a message arrives.
+/// Pings a node whose console has closed, to find out whether its TCP connection is still open. Even if the node has
+/// closed all its descriptors, its blocked `read` keeps the socket open until a message arrives.
 fn probe_link(peer: &Incarnation) {
     let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
     if is_tcp && peer.identity.kind != PeerKind::Erlang && peer.link.hello.get().is_some() {

@@ -1,4 +1,5 @@
-//! The console of one process: keeps what it prints, wakes readers, and passes the text on to the owner.
+//! The console of one process. It stores the process's output, wakes waiting readers, and forwards the text to the
+//! peer's owner.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use super::spool::{Loss, Spool};
 use crate::api::owner::{Owner, PeerEvent};
 use crate::util::mutex::Mutex;
 
-/// The lines of output in an error.
+/// Number of output lines that an error includes.
 const ERROR_LINES: usize = 10;
 
 pub(super) struct Console {
@@ -21,21 +22,21 @@ pub(super) struct Console {
     owner: Arc<dyn Owner>,
     since: Instant,
     newest: Mutex<Output>,
-    /// The output of all processes of the peer.
+    /// The output of this process and of the peer's processes before and after a restart.
     spool: Arc<Mutex<Spool>>,
     /// Where the output of this process begins in the spool.
     start: u64,
     end: Mutex<End>,
     /// Notified when more output arrives, and when the peer is down.
     pub(super) printed: Notify,
-    /// The lines that [`Peer::next_line`](crate::Peer::next_line) has taken.
+    /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have already been consumed.
     pub(super) taken: Arc<Mutex<LineReader>>,
 }
 
-/// Where the output of a process ends for now.
+/// The current end of a process's output.
 struct End {
     position: u64,
-    /// The lines that are incomplete there.
+    /// Holds the lines that are still incomplete at `position`.
     splitter: Splitter,
 }
 
@@ -52,7 +53,7 @@ impl Console {
             return;
         }
         let time = self.since.elapsed();
-        // First, so that the report of a test has every line that the test has read.
+        // Notify the owner first, so that the test's report contains every line that the test has read.
         self.owner.event(&self.name, PeerEvent::Console(bytes));
         self.newest.lock().push(time, bytes);
         let loss = {
@@ -68,18 +69,18 @@ impl Console {
         self.printed.notify_waiters();
     }
 
-    /// A reader at the first line.
+    /// Returns a reader that starts at the first line of this process.
     pub(super) fn reader(&self) -> LineReader {
         LineReader::at(self.start, Splitter::default())
     }
 
-    /// A reader behind the complete lines so far.
+    /// Returns a reader that starts after the last complete line printed so far.
     pub(super) fn reader_at_end(&self) -> LineReader {
         let end = self.end.lock();
         LineReader::at(end.position, end.splitter.clone())
     }
 
-    /// The position in the spool at which the output ends for now.
+    /// Returns the spool position at which the output of this process currently ends.
     pub(super) fn end(&self) -> u64 {
         self.end.lock().position
     }
@@ -88,18 +89,18 @@ impl Console {
         &self.spool
     }
 
-    /// All lines of this process, an incomplete last one included.
+    /// Returns all lines of this process, including an incomplete last line.
     pub(super) fn lines(&self) -> Result<Vec<Line>, Loss> {
         LineReader::all(&self.spool, &[self.start, self.end()])
     }
 
-    /// All lines of all processes of the peer.
+    /// Returns all lines that the peer has printed, across all its restarts.
     pub(super) fn lines_of_all_processes(&self) -> Result<Vec<Line>, Loss> {
         let bounds = self.spool.lock().bounds();
         LineReader::all(&self.spool, &bounds)
     }
 
-    /// Adds a remark of the origin, which reports show between the lines of the peer.
+    /// Adds a note from the origin. Reports show the note among the peer's output lines.
     pub(super) fn note(&self, text: &str) {
         self.remark(text, PeerEvent::Note(text));
     }
@@ -119,14 +120,15 @@ impl Console {
         self.newest.lock().tail()
     }
 
-    /// Whether the main thread has panicked within `age`, and not at a place whose panic the process has survived before. On a
-    /// runtime with one thread, each task panics in the main thread.
+    /// Whether the main thread has panicked within the last `age`, at a source location where it has not panicked
+    /// before. Repeated panics are ignored because the process has already survived one: on a single-threaded runtime,
+    /// every task panics in the main thread.
     pub(super) fn has_new_panic_of_main(&self, age: Duration) -> bool {
         let now = self.since.elapsed();
         self.newest.lock().first_panics_of_main().values().any(|time| now.saturating_sub(*time) < age)
     }
 
-    /// The last lines, for an error.
+    /// Returns the last lines of output, for inclusion in an error.
     pub(super) fn last_lines(&self) -> String {
         self.tail().lines(ERROR_LINES)
     }

@@ -1,4 +1,5 @@
-//! The control task of one process. It runs the [`StateMachine`] from the spawn until nothing of the process is left.
+//! The control task of one process. It runs the [`StateMachine`] from the spawn until the process and its descendants
+//! are gone.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -34,20 +35,20 @@ use crate::util::name::Reservation;
 use crate::util::setting;
 use crate::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, display};
 
-/// Between the loss of a control connection and the exit status that explains it.
+/// How long to wait, after the control connection is lost, for the exit status that explains the loss.
 const EXIT_AFTER_LINK: Duration = Duration::from_millis(500);
 
-/// Whether `PEER_BOOT_DEBUG` requests every step of a boot.
+/// Whether `PEER_BOOT_DEBUG` is set, which logs every step of a boot.
 pub(super) fn debugging() -> bool {
     setting::is_on("PEER_BOOT_DEBUG")
 }
 
-/// A spawned process, and what connects the origin to it.
+/// A spawned process, and everything that the origin needs to connect to it.
 pub(super) struct Wiring {
     pub(super) spawned: Spawned,
     pub(super) listener: Option<Listener>,
     pub(super) spec: BootSpec,
-    /// The first frame to the node.
+    /// The first frame to send to the node.
     pub(super) boot: Vec<u8>,
 }
 
@@ -56,17 +57,17 @@ pub(super) struct Control {
     pub(super) launch_spec: LaunchSpec,
     pub(super) orders: mpsc::UnboundedReceiver<Order>,
     pub(super) waiter: Option<BootWaiter>,
-    /// Set until the peer is ready: for a program, and for a node with the option `ready`.
+    /// The readiness check of a program, or of a node with the option `ready`. `None` once the peer is ready.
     pub(super) readiness: Option<Arc<Readiness>>,
     pub(super) reservation: Reservation,
     pub(super) begun: Instant,
     pub(super) is_restart: bool,
 }
 
-/// Work that ends with an event for the state machine.
+/// A future that produces an event for the state machine.
 type Job = Pin<Box<dyn Future<Output = Event> + Send>>;
 
-/// What the control task waits for, and who waits for it.
+/// The jobs that the control task is waiting for, and the callers that are waiting for the control task.
 #[derive(Default)]
 struct Waits {
     examination: Option<Job>,
@@ -102,16 +103,17 @@ impl Control {
         let signs =
             [*peer.life.ending_since.lock(), waits.link_lost_at, peer.crash_site.announced_within(2 * LOOK_AT_CRASH)];
         let at = signs.into_iter().flatten().min().unwrap_or_else(Instant::now);
-        // Only now, so that the end of a scope, which waits for these, comes later than `at`.
+        // Release the waiting callers only after `at` is determined. An ending scope waits for them, and must end later
+        // than `at`.
         peer.life.refuse_orders(&mut self.orders);
         let stop = waits.stop.take();
         drop(waits);
 
         leaks::reap_descendants(&peer, is_orderly).await;
-        // All that it printed and sent is read before its end is reported.
+        // Read all remaining output and messages of the process before reporting its exit.
         let _ = ended.send(true);
         for reader in readers {
-            // A task that panicked has nothing more to read.
+            // Ignore the error: a reader task that panicked has nothing more to read.
             let _ = reader.await;
         }
         ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
@@ -123,7 +125,8 @@ impl Control {
         let reason = ending.reason().clone();
         self.debug(&format!("down: {reason}"));
         drop(self.reservation);
-        // The caller of a restart has a handle already, and may ignore the error or drop the future.
+        // A failed restart does not count as reported, because its caller already has a handle and may ignore the error
+        // or drop the future.
         let is_reported = match self.waiter {
             Some(BootWaiter::Start { .. }) => !self.is_restart,
             Some(BootWaiter::Notify(_)) => true,
@@ -135,7 +138,7 @@ impl Control {
         }
         peer.life.publish_gone();
         if let Some(stop) = stop.filter(|_| matches!(reason, Reason::Stopped | Reason::ScopeEnded)) {
-            // Fails if the `stop` was dropped.
+            // The send fails if the `Stop` future was dropped.
             let _ = stop.send(());
         }
     }
@@ -145,11 +148,12 @@ impl Control {
         Rules {
             boot_reports: u8::from(identity.kind.dialect().is_some()) + u8::from(self.readiness.is_some()),
             grace: identity.grace(),
-            // Behind a prefix such as `ssh`, the exit status is that of the prefix.
+            // With a prefix such as `ssh`, the exit status belongs to the prefix, so it cannot show whether the stop
+            // was graceful.
             is_graceful: matches!(options.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
             exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },
-            // Erlang ends its applications first.
+            // An Erlang node exits slowly because it stops its applications first.
             is_exit_slow: !self.peer.process.is_here() || identity.kind == PeerKind::Erlang,
             unknown_end: match &options.on {
                 Some(host) => Reason::HostLost(format!("{host}: it does not answer")),
@@ -180,7 +184,8 @@ impl Control {
         }
     }
 
-    /// Runs the state machine until the process has ended. What the process did itself comes before a request.
+    /// Runs the state machine until the process has exited. Events from the process take priority over requests from
+    /// the test.
     async fn live(
         &mut self,
         machine: &mut StateMachine,
@@ -231,7 +236,7 @@ impl Control {
                 None
             }
             ConnectionEvent::Started => Some(Event::Booted),
-            // Standard output and standard error can each report it.
+            // Both standard output and standard error may report readiness, so only the first report counts.
             ConnectionEvent::Ready => self.readiness.take().map(|_| Event::Booted),
             ConnectionEvent::Silent => Some(Event::Failed(Reason::Silent)),
             ConnectionEvent::Ended(why) => {
@@ -243,7 +248,7 @@ impl Control {
         }
     }
 
-    /// Returns the ending, and whether it was orderly, if this was the last action.
+    /// Performs one action. For the final action, returns how the process ended and whether the exit was orderly.
     fn perform(&mut self, action: Action, waits: &mut Waits) -> Option<(Ending, bool)> {
         let peer = Arc::clone(&self.peer);
         match action {
@@ -252,12 +257,12 @@ impl Control {
                 waits.examination =
                     Some(Box::pin(async move { Event::Examined(condition::examine(&peer, look).await) }));
             }
-            // Fails if the caller has given up.
+            // The send fails if the caller has stopped waiting.
             Action::Confirm => drop(waits.confirmations.pop_front().map(|waiter| waiter.send(()))),
             Action::Signal(signal) => peer.process.signal(peer.identity.os_pid(), signal),
             Action::AskToStop(why) => {
                 if peer.identity.options.shutdown == Shutdown::Close {
-                    // `stop` does not wait with this policy.
+                    // With `Shutdown::Close`, `stop` returns without waiting for the exit.
                     let _ = waits.stop.take().map(|stop| stop.send(()));
                 }
                 if let Some(disk) = &self.launch_spec.disk {
@@ -308,10 +313,10 @@ impl Control {
     }
 }
 
-/// While the peer lives, this sends queued frames, times out calls, and runs heartbeats.
+/// Spawns the task that sends queued frames, times out calls, and sends heartbeats while the peer is alive.
 fn begin_upkeep(context: ConnectionContext, spec: &BootSpec) -> JoinHandle<()> {
     let ConnectionContext { peer, heard, events, .. } = context;
-    // An Erlang node answers no heartbeat.
+    // An Erlang node does not answer heartbeats.
     let beats = matches!(spec.connect, Connect::Tcp { heartbeat: true, .. }) && peer.identity.kind != PeerKind::Erlang;
     io_thread::spawn(async move {
         tokio::join!(peer.link.outbox.drive(), peer.link.calls.expire(), beat(&peer, beats, &heard, &events));

@@ -1,4 +1,4 @@
-//! Where a node was when it crashed.
+//! The source location at which a node crashed.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use crate::util::mutex::Mutex;
 use crate::util::threads;
 use crate::util::timeouts::{Deadline, NAMES};
 
-/// Where a node was when it crashed, as its origin saw it.
+/// The source location at which a node crashed, as far as the origin could determine it.
 #[derive(Default)]
 pub(super) struct CrashSite {
     site: Mutex<Site>,
-    /// When the node announced a crash. It does that once, and may survive it.
+    /// When the node announced a crash. A node announces at most one crash, and may survive it.
     announced: OnceLock<Instant>,
 }
 
@@ -30,12 +30,12 @@ enum Site {
     Known(CrashReport),
 }
 
-/// Explains the end of a process.
+/// An explanation of why a process exited.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Explanation {
-    /// One line.
+    /// The explanation, as a single line.
     pub(super) text: String,
-    /// The location of the panic or the crash, which the text names.
+    /// The source location of the panic or crash that `text` mentions.
     pub(super) location: Option<Location>,
 }
 
@@ -46,21 +46,22 @@ impl Explanation {
 }
 
 impl CrashSite {
-    /// Looks at a node that crashes and waits for that.
+    /// Copies the stack of a node that has announced a crash and is waiting to be inspected.
     pub(super) fn look(&self, pid: u32, notice: CrashNotice) {
         self.announced.get_or_init(Instant::now);
         let mut site = self.site.lock();
         if matches!(*site, Site::Unknown)
             && let Some(crash) = stacks::of_crash(pid, notice)
         {
-            // This is slow, and must not block the I/O thread. Without a thread, the place stays unknown.
+            // Resolving symbols is slow, and must not block the I/O thread. If no thread can be spawned, the crash
+            // location stays unknown.
             let (found, place) = oneshot::channel();
             let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
             *site = threads::spawn("peer-names", find).map_or(Site::Unknown, |_| Site::Looking(place));
         }
     }
 
-    /// When the node announced a crash, unless that is longer ago than `time`.
+    /// Returns when the node announced a crash, if it did so within the last `time`.
     pub(super) fn announced_within(&self, time: Duration) -> Option<Instant> {
         self.announced.get().copied().filter(|at| at.elapsed() < time)
     }
@@ -69,7 +70,7 @@ impl CrashSite {
         matches!(*self.site.lock(), Site::Looking(_))
     }
 
-    /// Waits until the place is known.
+    /// Waits until the lookup of the crash location has finished or timed out.
     pub(super) async fn wait(&self) {
         if !self.is_looking() {
             return;
@@ -97,10 +98,10 @@ impl CrashSite {
         self.set(CrashReport { place: Some(why.to_owned()), ..CrashReport::default() });
     }
 
-    /// Adds the place to `said`, the last words of the node that explain its end.
+    /// Combines the crash location with `said`, the part of the node's last output that explains its exit.
     pub(super) fn explain(&self, said: Option<LastWords>) -> Option<Explanation> {
         let said = match &said {
-            // The place of a panic says more than that of the exit after it.
+            // The location of a panic is more informative than the location of the exit that follows the panic.
             Some(panic @ LastWords::Panic { location, .. }) => {
                 return Some(Explanation { text: panic.to_string(), location: Some(location.clone()) });
             }
@@ -115,7 +116,7 @@ impl CrashSite {
         Some(Explanation { text, location: report.location.clone() })
     }
 
-    /// What a crash dump has besides the place.
+    /// Returns the details that a crash dump shows in addition to the crash location.
     pub(super) fn details(&self) -> String {
         match &*self.site.lock() {
             Site::Known(report) => report.details.clone(),

@@ -19,12 +19,12 @@ use crate::diag::state::PeerState;
 use crate::util::sanitize;
 use crate::util::timeouts::{self, Deadline};
 
-/// The lines of output in the description of a peer.
+/// Number of output lines in the description of a peer.
 const LINES: usize = 20;
-/// The most calls in flight in such a description, and the most barriers.
+/// Maximum number of calls in flight, and of barriers, that the description of a peer lists.
 const SHOWN: usize = 5;
 
-/// A peer at one moment, such as the failure of a test.
+/// The state of a peer at one moment, for example when a test failed.
 #[derive(Clone)]
 pub(crate) struct Snapshot {
     peer: Arc<Incarnation>,
@@ -33,7 +33,7 @@ pub(crate) struct Snapshot {
     paused: bool,
     calls: Vec<CallInFlight>,
     last_err: Option<ReceivedError>,
-    /// At which barriers it waited, and for how long.
+    /// The barriers at which the peer was waiting, and for how long.
     barriers: Vec<(String, Duration)>,
 }
 
@@ -44,22 +44,22 @@ pub(crate) struct Description {
     pub(crate) node: String,
     /// The process id, and the host if it is another machine.
     pub(crate) process: String,
-    /// The state at that moment, and whether the peer was paused.
+    /// The state of the peer at the time of the snapshot, and whether the peer was paused.
     pub(crate) state: String,
     pub(crate) is_running: bool,
-    /// Why it crashed, if it did.
+    /// Why the peer crashed, if it did.
     pub(crate) crash: Option<String>,
-    /// What only a crash dump has: its memory, and the stack of the thread that crashed.
+    /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread that crashed.
     pub(crate) crash_details: String,
     pub(crate) calls: Vec<String>,
-    /// The last function that returned an `Err`, and when.
+    /// The last remote function that returned an `Err`, and how long ago it returned.
     pub(crate) last_err: Option<String>,
-    /// At which barriers it waited, and for how long.
+    /// The barriers at which the peer was waiting, and for how long.
     pub(crate) barriers: Vec<String>,
     pub(crate) command_line: String,
     /// The options that are not the defaults; `{}` if there are none.
     pub(crate) options: String,
-    /// How to reach it, if its host has a network of its own.
+    /// A hint on how to reach the peer, if its host has its own network.
     pub(crate) network: Option<String>,
     pub(crate) output: String,
 }
@@ -71,12 +71,13 @@ impl Snapshot {
         Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), peer: Arc::clone(peer) }
     }
 
-    /// The state at that moment, even if the origin learned of it later.
+    /// Returns the state at the time of the snapshot, including an exit that the origin learned of only later.
     fn state(&self) -> PeerState {
         self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
-    /// Asks where the async functions wait that it runs: their names, and the places.
+    /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
+    /// function.
     pub(crate) fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
         let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
         if !may_run || self.state() != PeerState::Running {
@@ -86,12 +87,14 @@ impl Snapshot {
         places(&self.peer, deadline)
     }
 
-    /// Asks whether its program has caught its last panic at this place. One that is down has not.
+    /// Asks the peer whether its program has caught the most recent panic at this source location. Returns `false` if
+    /// the peer is down.
     pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
         self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
     }
 
-    /// Asks for the backtrace of its panic with this number. Empty if it does not answer.
+    /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if the peer does not
+    /// answer.
     pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
         if self.state() == PeerState::Running {
             backtraces::of_panic(&self.peer, panic, deadline)
@@ -100,13 +103,13 @@ impl Snapshot {
         }
     }
 
-    /// Asks for the stacks of its threads.
+    /// Asks the peer for the stacks of its threads.
     pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Vec<u8> {
         backtraces::stacks(&self.peer, deadline)
     }
 
-    /// Its name, if its stacks can be understood here, and its process id, if it runs on this machine. `None` if the test
-    /// has paused it.
+    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns `None` if the origin
+    /// cannot interpret the peer's stacks, or if the peer is paused or not running.
     pub(crate) fn process(&self) -> Option<(String, Option<u32>)> {
         let is_here = self.peer.process.is_here();
         let is_known =
@@ -115,17 +118,18 @@ impl Snapshot {
         is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
     }
 
-    /// The id of its process, if that is on this machine and has not ended.
+    /// Returns the peer's process id, if the process runs on this machine and has not exited.
     pub(crate) fn local_pid(&self) -> Option<u32> {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
     }
 
-    /// The last error that one of its remote functions has returned, if anything in it can be recognised in a text.
+    /// Returns the last error that a remote function of the peer returned, provided that the error has content that
+    /// could be recognised in a failure message.
     pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
         self.last_err.as_ref()?.decode()
     }
 
-    /// Whether it is the peer `name`, and its process of the time `at` has crashed by the time `until`.
+    /// Whether this peer is named `name`, and the process that it was running at time `at` had crashed by time `until`.
     pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),
@@ -139,15 +143,15 @@ impl Snapshot {
         self
     }
 
-    /// The functions that were called and had not returned.
+    /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
     pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
         self.calls.iter().map(|call| &*call.function)
     }
 
-    /// What it did from `since` to that moment, oldest first.
+    /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
     pub(crate) fn activities(&self, since: Instant) -> Vec<Activity> {
         let mut all = self.peer.history.all();
-        // The others are among the calls of that moment.
+        // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
         all.extend(self.calls.iter().map(|CallInFlight { function, time, .. }| Activity {
             kind: ActivityKind::Call,
@@ -160,23 +164,23 @@ impl Snapshot {
         all
     }
 
-    /// What a bundle needs to find its files.
+    /// Returns the information that a bundle needs to find the peer's files.
     #[cfg(feature = "harness")]
     pub(crate) fn footprint(&self) -> super::footprint::Footprint {
         super::footprint::Footprint::of(&self.peer, self.state(), self.at)
     }
 
-    /// Says how tracing may have changed its behaviour.
+    /// Returns a remark on how tracing may have changed the peer's behaviour.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
     }
 
-    /// Whether it waits for other nodes.
+    /// Whether the peer is waiting at a barrier for other nodes.
     pub(crate) fn is_at_barrier(&self) -> bool {
         !self.barriers.is_empty()
     }
 
-    /// The state, and what it is doing, in one line.
+    /// Describes the peer's state and current activity in one line.
     pub(crate) fn doing(&self) -> String {
         let Description { state, barriers, calls, .. } = self.description();
         let at = barriers.iter().map(|barrier| format!(", at barrier {barrier}"));
@@ -188,7 +192,7 @@ impl Snapshot {
                     timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
                 )
             }
-            // The origin does not know what a program does.
+            // Only a node can be reported as idle, because the origin does not know what a program is doing.
             PeerState::Running if doing.is_empty() && !self.paused && self.peer.identity.kind.dialect().is_some() => {
                 format!("{state}, idle")
             }
@@ -196,7 +200,7 @@ impl Snapshot {
         }
     }
 
-    /// The moment that it shows.
+    /// Returns the time at which the snapshot was taken.
     pub(crate) fn at(&self) -> Instant {
         self.at
     }
@@ -259,7 +263,7 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         last_err: None,
         barriers: Vec::new(),
         command_line: command_line(peer),
-        // The name is a part of `node`.
+        // Omit the option `name`, because the field `node` already contains the name.
         options: sanitize::without_cookies(&StartOptions { name: None, ..(*peer.identity.given).clone() }.to_string()),
         network: address::loopback_hint(peer),
         output: peer.console.tail().lines(LINES),
@@ -267,12 +271,12 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
 }
 
 impl Description {
-    /// The label, if it has one, and the full name.
+    /// Returns the peer's full name, preceded by its label if it has one.
     pub(crate) fn title(&self) -> String {
         self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
     }
 
-    /// The description without the output, and for a running peer without the command line.
+    /// Returns the description without the peer's output. For a running peer, the command line is omitted too.
     pub(crate) fn head(&self) -> String {
         let Self { process, state, command_line, options, calls, last_err, barriers, .. } = self;
         let barriers = barriers.iter().map(|barrier| format!("  at barrier:   {barrier}\n"));
@@ -301,7 +305,7 @@ fn doing_for(name: &str, time: Duration) -> String {
     format!("`{name}`, for {}", timeouts::tenths(time))
 }
 
-/// The first [`SHOWN`], and the number of the others.
+/// Returns the first [`SHOWN`] items, followed by a count of the omitted items.
 fn first(all: impl ExactSizeIterator<Item = String>) -> Vec<String> {
     let others = all.len().saturating_sub(SHOWN);
     let mut first: Vec<String> = all.take(SHOWN).collect();

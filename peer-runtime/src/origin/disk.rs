@@ -16,13 +16,13 @@ const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.
 const HELD: Duration = Duration::from_secs(30);
 
-/// The disk of a peer with the option [`disk`](crate::StartOptions::disk). It can hold, delay or fail syncs, and be
-/// full. Needs the feature `faults`. OTP has no such type.
+/// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the disk hold, delay or
+/// fail syncs, or make it appear full. Needs the feature `faults`. OTP has no such type.
 ///
-/// A sync is a call such as `fsync` for a file or directory in the peer's directory. Writes to a file that was opened
-/// with `O_SYNC` or `O_DSYNC` escape these faults. A new sync fault replaces the previous one.
+/// A sync is a call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect writes to
+/// a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one.
 ///
-/// Every method fails with `is_bad_option` if the peer lacks the option.
+/// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -43,16 +43,17 @@ const HELD: Duration = Duration::from_secs(30);
 pub struct Disk(pub(super) Peer);
 
 impl Disk {
-    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop). The hold also ends with the process, and
-    /// then the held syncs have no effect.
+    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The hold also ends when the
+    /// process exits, and in that case the held syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
         self.inject("hold_syncs", SyncFault::Hold).await
     }
 
-    /// Waits until a sync is held. Returns the path of its file, relative to the peer's directory.
+    /// Waits until a sync is being held. Returns the path of the file being synced, relative to the peer's directory.
     ///
     /// # Errors
-    /// `is_timeout` after 30 s. It fails at once if syncs are not held, and when the hold ends.
+    /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if the hold ends during the
+    /// wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
         let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
         let error = |kind, what| self.0.current().error(kind, "held", what);
@@ -60,18 +61,20 @@ impl Disk {
             .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
     }
 
-    /// Makes every sync wait for `delay` before it takes effect. Lasts until [`heal`](Self::heal), also over a restart.
+    /// Makes every sync wait for `delay` before it takes effect. The fault lasts until [`heal`](Self::heal), even
+    /// across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
         self.inject("delay_syncs", SyncFault::Delay(delay)).await
     }
 
-    /// Makes every sync fail with `EIO`, and save nothing. Lasts until [`heal`](Self::heal), also over a restart.
+    /// Makes every sync fail with `EIO` without saving anything. The fault lasts until [`heal`](Self::heal), even
+    /// across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
         self.inject("fail_syncs", SyncFault::Fail).await
     }
 
-    /// Makes every write fail with `ENOSPC` that extends a file or fills a hole. Overwrites succeed, and deleting files
-    /// frees no space. Lasts until [`heal`](Self::heal), also over a restart.
+    /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`. Overwrites succeed,
+    /// and deleting files frees no space. The fault lasts until [`heal`](Self::heal), even across a restart.
     ///
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
@@ -89,14 +92,14 @@ impl Disk {
         self.device("heal")?.heal().await.map_err(self.failed("heal"))
     }
 
-    /// Makes the whole directory durable as it is now, whatever faults the disk has. Call it after the test or another
-    /// peer has written there while this peer runs.
+    /// Makes the current contents of the peer's whole directory durable, regardless of any disk faults. Call this after
+    /// the test or another peer has written to the directory while this peer is running.
     pub async fn sync(&self) -> Result<(), Error> {
         self.device("sync")?.sync().await.map_err(self.failed("sync"))
     }
 
     pub(super) async fn power_off(self) -> Result<PowerLoss, Error> {
-        // On the I/O thread, so that it continues if this future is dropped.
+        // Run on the I/O thread, so that the power loss continues if this future is dropped.
         let loss = io_thread::run(async move { self.kill_and_restore().await }).await;
         loss.ok_or_else(|| Error::new(ErrorKind::Io, POWER_OFF, "the I/O thread has finished"))?
     }
@@ -106,7 +109,7 @@ impl Disk {
         let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
         let _exclusive = Restarting::new(handle)
             .ok_or_else(|| refusal(ErrorKind::NoProcess(None), "a restart or power loss of the node is in progress"))?;
-        // The end of the scope waits for this before it removes the directory.
+        // An ending scope waits for this guard to be dropped before it removes the peer's directory.
         let _starting = handle.launch_spec().owner.starting();
         handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();

@@ -1,4 +1,4 @@
-//! Publishes the end of a process: to its scope, to its handles, and to the calls in flight.
+//! Reports the exit of a process to its scope, its handles, and its calls in flight.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,7 +17,8 @@ use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::util::timeouts::display;
 
-/// The process began to end `at` this time. `is_reported` says that the result of its start reports the end instead.
+/// Publishes the exit of a process. `at` is the time at which the process began to exit. `is_reported` is true if the
+/// result of the peer's start already reports the exit.
 pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Ending, at: Instant, is_reported: bool) {
     let ending = peer.life.ending.get_or_init(|| ending);
     let (reason, cause, options) = (ending.reason(), ending.cause(), &peer.identity.options);
@@ -25,20 +26,21 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
     peer.event(PeerEvent::ConsoleEnd);
     if cause != Cause::Requested {
         let exit = peer.life.unexpected.get_or_init(|| Arc::new(record(peer, ending, at, has_started)));
-        // A tool that succeeds is not an incident.
+        // The successful exit of a command-line tool is expected, so it is not reported.
         if launch_spec.linked && !is_reported && !(exit.is_tool && cause == Cause::Finished) {
             peer.event(PeerEvent::Exited(Arc::clone(exit)));
         } else if !is_reported && exit.is_crash() {
             peer.event(PeerEvent::UnlinkedCrash(Arc::clone(exit)));
         }
-        // Fails if nothing listens.
+        // The send fails if there are no subscribers.
         let _ = launch_spec.exits.send(Arc::clone(exit));
     }
     let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
     peer.history.add(ActivityKind::End, reason.to_string().into(), at);
     peer.life.publish(PeerState::Down(reason.clone()), !is_stopped && options.peer_down == Some(PeerDown::Continue));
     peer.console.printed.notify_waiters();
-    // Before the calls in flight fail, so that the link fails the test, and not a failed call.
+    // Report the crash before failing the calls in flight, so that the test fails because of the linked peer's crash
+    // and not because of a failed call.
     let is_unasked = matches!(cause, Cause::Crash | Cause::Finished);
     if is_unasked && has_started && launch_spec.linked && options.peer_down == Some(PeerDown::Crash) {
         let explanation = peer.explain(reason).split_off(reason.to_string().len());
@@ -73,11 +75,12 @@ fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -
     }
 }
 
-/// The policy that the options set. OTP's option `peer_down` takes the place of the check, unless `crashes` is set.
+/// Returns the crash policy that the options select. Unless `crashes` is set, OTP's option `peer_down` replaces the
+/// default check for crashes.
 fn policy(options: &StartOptions, cause: Cause, has_started: bool) -> Option<Crashes> {
     let is_replaced = match (options.peer_down, cause) {
         (None, _) | (Some(PeerDown::Crash), Cause::FailedStop) => false,
-        // It fails the test at once, but only for a peer that has started.
+        // `PeerDown::Crash` fails the test immediately, but only if the peer had finished starting.
         (Some(PeerDown::Crash), _) => has_started,
         (Some(_), Cause::FailedStop) => !matches!(options.shutdown, Shutdown::Graceful(_)),
         (Some(_), _) => true,

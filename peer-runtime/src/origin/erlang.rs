@@ -1,5 +1,5 @@
-//! A peer that is a node of Erlang. Its control process and its calls are those of every peer. This adds what only such a
-//! node needs: its connection, its applications, and the text of its exceptions.
+//! Support for peers that are Erlang nodes. They use the same control process and call mechanism as other peers. This
+//! module adds the Erlang-specific parts: the connection, the start of applications, and the formatting of exceptions.
 
 mod calls;
 mod connection;

@@ -1,4 +1,4 @@
-//! What the origin keeps for a node of Erlang, and for a Rust node that distribution controls.
+//! The origin's state for an Erlang node, or for a Rust node whose control connection is Erlang distribution.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,21 +16,22 @@ use crate::protocol::wire::message::{BootSpec, Connect};
 use crate::term::{self, Atom, NoneAsNil, Term};
 use crate::util::mutex::Mutex;
 
-/// What the origin keeps for such a node.
+/// The origin's Erlang-specific state for one peer.
 #[derive(Debug, Default)]
 pub(super) struct ErlangPeer {
     pub(super) io: IoServer,
-    /// Its name for itself: `nonode@nohost` if it is not distributed.
+    /// The name that the node reports for itself. It is `nonode@nohost` if the node is not distributed.
     pub(super) node: OnceLock<String>,
-    /// The applications that the boot of its release starts.
+    /// The applications that the node's release starts during boot.
     pub(super) booted: Vec<Atom>,
     /// Whether `None` is sent as `nil`.
     pub(super) is_none_nil: bool,
     /// Why the node could not start.
     pub(super) problem: OnceLock<String>,
-    /// The process of this one that controls it over distribution, until it is attached.
+    /// The origin's Erlang process that controls the node over distribution. It is stored here until the connection is
+    /// attached.
     pub(super) control: Mutex<Option<(Member, Process)>>,
-    /// Where it writes its crash dump.
+    /// The path to which the node writes its crash dump.
     pub(super) dump: Option<PathBuf>,
 }
 
@@ -39,13 +40,14 @@ impl ErlangPeer {
         self.control.lock().take()
     }
 
-    /// Makes a Rust node connect by distribution, if that is its control connection.
+    /// Changes the boot specification of a Rust node to connect by distribution, if distribution is its control
+    /// connection.
     pub(super) fn complete(&self, spec: BootSpec) -> BootSpec {
         let Some((member, process)) = &*self.control.lock() else { return spec };
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
         let connect =
             Connect::Distribution { origin, cookie: member.cookie().to_owned(), epmd_port: member.epmd_port() };
-        // So `Peer::node` is its name in the cluster.
+        // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
         BootSpec { connect, host: Some("localhost".to_owned()), ..spec }
     }
 
@@ -53,7 +55,7 @@ impl ErlangPeer {
         self.problem.get().cloned()
     }
 
-    /// Why Erlang cannot take this name of a module or a function.
+    /// Returns why Erlang would reject `name` as a module or function name, or `None` if the name is valid.
     pub(super) fn name_problem(name: &str) -> Option<String> {
         term::too_long(name)
     }
@@ -75,7 +77,8 @@ impl ErlangPeer {
         }
     }
 
-    /// The process with this name in the node. Unlike a message to the name alone, one to this pair never fails there.
+    /// Returns the target `{Name, Node}` for a registered process in the node. Unlike a send to a bare name, a send to
+    /// this pair never fails in the node.
     fn process(&self, name: &str) -> Target {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
         Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))
@@ -89,12 +92,13 @@ impl ErlangPeer {
         self.io.end();
     }
 
-    /// Its crash dump, once that exists.
+    /// Returns the path of the node's crash dump, if that file exists.
     pub(super) fn dump(&self) -> Option<&Path> {
         self.dump.as_deref().filter(|dump| dump.exists())
     }
 
-    /// The first line of its crash dump that says why it crashed.
+    /// Returns the `Slogan` line of the node's crash dump, which says why the node crashed, together with the path of
+    /// the dump.
     pub(super) fn slogan(&self) -> Option<String> {
         let path = self.dump.as_ref()?;
         let dump = std::fs::File::open(path).ok()?;
@@ -111,15 +115,15 @@ pub(super) struct IoServer {
     pub(super) printing: tokio::sync::Mutex<()>,
     pub(super) input: Mutex<FedInput>,
     fed: Notify,
-    /// Whether readers want binaries: Elixir does.
+    /// Whether input is returned as binaries instead of character lists. Elixir asks for binaries.
     pub(super) binary: AtomicBool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct FedInput {
-    /// The characters that no request has read.
+    /// The input characters that no request has read yet.
     pub(super) text: VecDeque<char>,
-    /// The beginning of a character.
+    /// The first bytes of a UTF-8 character that is still incomplete.
     partial: Vec<u8>,
     has_ended: bool,
 }
@@ -142,7 +146,7 @@ impl IoServer {
         self.fed.notify_waiters();
     }
 
-    /// Waits until `take` takes something from the input. Returns `None` at its end.
+    /// Waits until `take` extracts some text from the input. Returns `None` at the end of the input.
     pub(super) async fn read(&self, mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>) -> Option<String> {
         loop {
             let fed = self.fed.notified();

@@ -1,4 +1,4 @@
-//! Whether an executable can become a node at all.
+//! Detects an executable that cannot become a node because it does not contain this crate.
 
 use std::fs::File;
 use std::future::pending;
@@ -11,21 +11,21 @@ use crate::os::processes;
 use crate::process::launch::MAIN;
 use crate::util::timeouts::Deadline;
 
-/// From the start of an executable until the origin checks whether it can become a node at all.
+/// How long the origin waits after spawning an executable before it checks whether the executable can become a node.
 const SILENCE: Duration = Duration::from_secs(1);
 
 const BLOCK: usize = 1 << 20;
 
-/// Completes if the node has sent no hello for a while and the executable of `exec` does not contain this crate. It
-/// never completes for a prefix such as `ssh`, or for a script: they do not contain the crate either, but may start a
-/// node.
+/// Completes if the peer has not sent a hello after a while and the executable of `exec` does not contain this crate.
+/// Never completes for a script or for a prefix such as `ssh`, which may start a node without containing the crate
+/// themselves.
 pub(super) async fn is_no_node(peer: &Incarnation) {
     let Some(exec) = peer.identity.options.exec.as_ref().filter(|exec| exec.args.is_empty()) else {
         return pending().await;
     };
     Deadline::after(SILENCE).passed().await;
     let (pid, program) = (peer.process.pid, exec.program.clone());
-    // Not on the I/O thread: an executable may be large.
+    // Search off the I/O thread, because the executable may be large.
     let looked = tokio::task::spawn_blocking(move || {
         Ok::<_, io::Error>(runs(pid, &program) && !contains(pid, MAIN.as_bytes())?)
     });
@@ -34,7 +34,7 @@ pub(super) async fn is_no_node(peer: &Incarnation) {
     }
 }
 
-/// Whether the process executes `program` itself, and not its interpreter.
+/// Whether the process executes `program` directly, as opposed to an interpreter that runs `program` as a script.
 fn runs(pid: u32, program: &Path) -> bool {
     processes::arguments(pid).first().is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
 }
@@ -44,7 +44,7 @@ fn contains(pid: u32, text: &[u8]) -> io::Result<bool> {
     let mut file = File::open(processes::executable(pid))?;
     let mut block = Vec::with_capacity(BLOCK + text.len());
     loop {
-        // The end of the last block may be the beginning of the text.
+        // Keep the tail of the previous block, because `text` may span two blocks.
         block.drain(..block.len().saturating_sub(text.len()));
         if file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? == 0 {
             return Ok(false);

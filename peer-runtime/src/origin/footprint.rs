@@ -1,4 +1,4 @@
-//! Where a peer may have left files.
+//! Information for finding the files that a peer may have left behind.
 
 use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
@@ -14,23 +14,23 @@ use crate::util::timeouts::FILE_TIME;
 
 pub(crate) struct Footprint {
     pub(crate) name: String,
-    /// `None` on another host.
+    /// The process id, or `None` if the peer runs on another host.
     pub(crate) pid: Option<u32>,
-    /// Its host and its directory there, if the option `on` names the host.
+    /// The peer's host and its directory on that host, if the option `on` is set.
     pub(crate) far: Option<(Stay, PathBuf)>,
     pub(crate) state: PeerState,
-    /// When it had this state.
+    /// The time at which the peer was in `state`.
     pub(crate) at: Instant,
-    /// No file that it wrote is older.
+    /// A lower bound for the modification time of any file that the peer wrote.
     pub(crate) since: SystemTime,
     pub(crate) program: PathBuf,
-    /// Whether it was built with this executable, and so from the sources of the workspace.
+    /// Whether the peer's program was built together with this executable, and therefore from the workspace's sources.
     pub(crate) is_of_workspace: bool,
-    /// Whether its standard descriptors may be those of the origin.
+    /// Whether the peer may share its standard descriptors with the origin.
     pub(crate) shares_output: bool,
-    /// Its working directory at the start.
+    /// The working directory in which the peer started.
     pub(crate) directory: PathBuf,
-    /// Its arguments and variables, read as paths.
+    /// The peer's arguments and environment values, interpreted as paths.
     pub(crate) named: Vec<PathBuf>,
 }
 

@@ -1,4 +1,4 @@
-//! A peer across its restarts: how it starts, and its current process.
+//! The state of a peer that persists across restarts: its launch specification and its current process.
 
 use std::any::Any;
 use std::ffi::OsString;
@@ -25,28 +25,29 @@ use crate::disk::Device;
 use crate::process::client::SpawnRequest;
 use crate::util::mutex::Mutex;
 
-/// An owner that keeps its peers, so that it can end them.
+/// An owner that keeps track of its peers, so that it can stop them.
 pub(crate) trait Adopter: Owner {
-    /// Reports that a start is in progress, until the result is dropped.
+    /// Marks a start as in progress until the returned guard is dropped.
     fn starting(&self) -> Box<dyn Any + Send>;
 
     /// Completes when the scope ends.
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
-    /// Gives the peer an endpoint if the scope has a network, and refuses options that do not work there.
+    /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not work in a network.
     fn place(&self, options: &mut StartOptions) -> Result<(), Error>;
 
     fn names(&self) -> &ScopedNames;
 
-    /// The directory of the peer with this scoped name, whether it exists or not. `None` if the scope has ended.
+    /// Returns the path of the directory for the peer with this scoped name, without creating the directory. Returns
+    /// `None` if the scope has ended.
     fn planned_dir(&self, name: &str) -> Option<PathBuf>;
 
     fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
-    /// Like [`make_dir`](Self::make_dir), by a path that leaves room for a Unix socket.
+    /// Like [`make_dir`](Self::make_dir), but returns a path that is short enough to hold a Unix socket.
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
-    /// Keeps `peer`, unless it already does. Fails if the scope has ended.
+    /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
 }
 
@@ -54,19 +55,21 @@ pub(crate) trait Adopter: Owner {
 #[derive(Clone)]
 pub(super) struct LaunchSpec {
     pub(super) name: Arc<str>,
-    /// Its name in its scope: in the console, at barriers, and as a directory. Also its label.
+    /// The peer's label, and its name within its scope. That name is used in the console, at barriers, and for the
+    /// peer's directory.
     pub(super) id: NodeId,
-    /// `None` on this machine.
+    /// The host on which the peer runs, or `None` for this machine.
     pub(super) location: Option<Location>,
     pub(super) kind: PeerKind,
     /// The options that the user has set. Reports list these.
     pub(super) given: Arc<StartOptions>,
-    /// `given` with the name, host and endpoint that the peer got. They start the same peer again.
+    /// The options `given`, plus the name, host and endpoint that were assigned to the peer. Starting with these
+    /// options creates the same peer again.
     pub(super) repeatable: Arc<StartOptions>,
-    /// The options in effect, with all that the start has derived, such as the path of `own_dir`.
+    /// The options in effect, including all values derived during the start, such as the path of `own_dir`.
     pub(super) options: Arc<StartOptions>,
     pub(super) request: Arc<SpawnRequest>,
-    /// The origin's directory at the first start.
+    /// The origin's working directory when the peer was first started.
     pub(super) directory: Option<Arc<Path>>,
     pub(super) command_line: Arc<[OsString]>,
     pub(super) owner: Arc<dyn Adopter>,
@@ -74,7 +77,7 @@ pub(super) struct LaunchSpec {
     pub(super) disk: Option<Device>,
     pub(super) copied: Arc<Mutex<Copied>>,
     pub(super) spool: Arc<Mutex<Spool>>,
-    /// Announces the unexpected exits of all its processes.
+    /// Broadcasts the unexpected exits of the peer, across all its restarts.
     pub(super) exits: broadcast::Sender<Arc<UnexpectedExit>>,
 }
 
@@ -84,7 +87,8 @@ impl LaunchSpec {
         self.location.as_ref().map_or_else(|| self.name.to_string(), |location| location.qualify(&self.name))
     }
 
-    /// The request of a restart. It uses the same directory, even if the origin has changed its own.
+    /// Returns the spawn request for a restart. It uses the original working directory, even if the origin has since
+    /// changed directory.
     pub(super) fn request_again(&self) -> SpawnRequest {
         let mut request = SpawnRequest::clone(&self.request);
         if request.current_dir.is_none() && self.options.on.is_none() {
@@ -94,11 +98,11 @@ impl LaunchSpec {
     }
 }
 
-/// Runs after a restart. The error is a text.
+/// A callback that runs after each restart. On failure it returns an error message.
 pub(crate) type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
-/// A launch specification, and the one that has replaced it. All stay, since [`Peer::options`](crate::Peer::options)
-/// lends them for as long as the handle lives.
+/// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never freed, because
+/// [`Peer::options`](crate::Peer::options) returns references that live as long as the handle.
 struct Revision {
     launch_spec: LaunchSpec,
     next: OnceLock<Box<Self>>,
@@ -110,7 +114,7 @@ impl Revision {
     }
 }
 
-/// Without recursion, which a long chain would not survive.
+/// Drops the list iteratively, because recursion would overflow the stack on a long list.
 impl Drop for Revision {
     fn drop(&mut self) {
         while let Some(mut next) = self.next.take() {
@@ -119,7 +123,7 @@ impl Drop for Revision {
     }
 }
 
-/// What all clones of a [`Peer`](crate::Peer) share.
+/// The state that all clones of a [`Peer`](crate::Peer) share.
 pub(crate) struct Handle {
     first: Revision,
     current: Mutex<Arc<Incarnation>>,
@@ -137,7 +141,7 @@ impl Handle {
         })
     }
 
-    /// How the next restart starts the peer.
+    /// Returns the newest launch specification, which the next restart uses.
     pub(super) fn launch_spec(&self) -> &LaunchSpec {
         &self.first.newest().launch_spec
     }
@@ -163,7 +167,7 @@ impl Handle {
     }
 }
 
-/// The restart or power loss of a peer that is in progress. There is only one at a time.
+/// A guard that marks a restart or power loss of a peer as in progress. A peer has at most one such guard at a time.
 pub(super) struct Restarting(Arc<Handle>);
 
 impl Restarting {

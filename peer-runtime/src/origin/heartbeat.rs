@@ -20,7 +20,7 @@ pub(super) async fn beat(
         return;
     }
     let mut beat = tokio::time::interval(heartbeat());
-    // After a stop of this process, `Delay` leaves time to read what has arrived before the next beat.
+    // If the origin itself was suspended, `Delay` leaves time to read pending data before the next heartbeat.
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut missed = 0;
     loop {
@@ -31,7 +31,7 @@ pub(super) async fn beat(
         // A paused peer cannot answer.
         missed = if heard.swap(false, Ordering::Relaxed) || peer.pause.is_paused() { 0 } else { missed + 1 };
         if missed >= HEARTBEATS_MISSED {
-            // Fails if the control process has ended.
+            // The send fails if the control process has already finished.
             let _ = events.send(ConnectionEvent::Silent);
             return;
         }

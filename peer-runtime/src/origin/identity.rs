@@ -12,13 +12,13 @@ use crate::process::host::Stay;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::HALT;
 
-/// `Shutdown::Close`: from the end of the connection until the node has ended; then it is killed.
+/// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Identity {
     /// The name of the peer, with its host if another peer of the scope has the same name.
     pub(crate) name: Arc<str>,
-    /// What the source of the test calls it, such as `nodes[1]`.
+    /// The expression by which the test's source code refers to the peer, such as `nodes[1]`.
     pub(super) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
     /// The options in effect.
@@ -26,13 +26,14 @@ pub(crate) struct Identity {
     /// The options that the user has set.
     pub(super) given: Arc<StartOptions>,
     pub(super) command_line: Arc<[OsString]>,
-    /// The path of its own directory, on its host.
+    /// The path of the peer's own directory on the peer's host.
     pub(super) directory: Option<OsString>,
     /// When the process was spawned.
     pub(super) since: Instant,
     /// The full name. The origin guesses it until the node reports it.
     pub(super) node: Mutex<String>,
-    /// Behind a prefix, this is the id of the prefix until the node reports its own.
+    /// The process id. If the node is started through a command prefix, this is the id of the prefix process until the
+    /// node reports its own id.
     pub(super) os_pid: AtomicU32,
 }
 
@@ -49,7 +50,7 @@ impl Identity {
         self.os_pid.load(Ordering::Relaxed)
     }
 
-    /// Its stay on a host that its options name.
+    /// Returns the peer's `Stay` on its host, if the options name a host.
     pub(crate) fn stay(&self) -> Option<Stay> {
         Stay::of(&self.options)
     }

@@ -19,7 +19,7 @@ use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::process::client::Process;
 
-/// The parts of one process that the handles of a peer share with its control task.
+/// The state of one OS process of a peer, shared between the peer's handles and the control task.
 pub(crate) struct Incarnation {
     pub(crate) identity: Identity,
     pub(crate) life: Life,
@@ -38,7 +38,8 @@ impl Incarnation {
         self.owner.event(&self.identity.name, event);
     }
 
-    /// Records what a public function returns to its caller. An error counts only if the test receives it.
+    /// Records that a public function has returned information about the peer to its caller. An error is recorded only
+    /// if the peer is down and the error reaches the test.
     pub(super) fn observe(&self, observation: Observation) {
         if observation != Observation::Error || self.life.is_down() && self.owner.errors_reach_test() {
             self.life.observations.add(observation);
@@ -52,7 +53,8 @@ impl Incarnation {
         })
     }
 
-    /// Kills the process for `operation`, and waits until it is gone. Returns false if something else ended it first.
+    /// Kills the process on behalf of `operation`, and waits until the process is gone. Returns `false` if the process
+    /// exited for another reason first.
     pub(super) async fn kill(&self, operation: &str) -> bool {
         let was_running = !self.process.has_ended();
         if was_running {
@@ -67,7 +69,7 @@ impl Incarnation {
         is_killed
     }
 
-    /// Resumes the process if it is paused. The end of a peer, and of its scope, begins with this.
+    /// Resumes the process if it is paused. This is the first step of stopping a peer, and of ending its scope.
     pub(crate) async fn undo_pause(&self) {
         let _turn = self.pause.turn.lock().await;
         if self.pause.is_paused()
@@ -78,7 +80,8 @@ impl Incarnation {
         }
     }
 
-    /// What explains in one line that the peer went down for `reason`: its last words, and where it was.
+    /// Returns a one-line explanation of why the peer went down for `reason`, based on its last output and its crash
+    /// location.
     pub(super) fn explanation(&self, reason: &Reason) -> Option<Explanation> {
         if let Some(error) = self.process.keeper_error() {
             return Some(Explanation::without_location(format!("the keeper failed: {error}")));
@@ -93,12 +96,12 @@ impl Incarnation {
     }
 
     pub(super) fn error(&self, kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Error {
-        // The text of a panic contains what the node printed last.
+        // A panic error gets no output attached, because the panic text already contains what the node printed last.
         let tail = if matches!(kind, ErrorKind::Panic(_)) { String::new() } else { self.console.last_lines() };
         Error::new(kind, operation, what).on(self.identity.node()).output(tail)
     }
 
-    /// Returns an error of `operation` unless the peer runs.
+    /// Fails with an error for `operation` unless the peer is running.
     pub(super) fn check_running(&self, operation: impl FnOnce() -> String) -> Result<(), Error> {
         let (kind, what) = match self.life.status() {
             Status { state: PeerState::Running, is_stopping: false, .. } => return Ok(()),

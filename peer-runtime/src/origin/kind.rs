@@ -2,18 +2,18 @@
 
 use crate::api::options::StartOptions;
 
-/// What runs in the process of a peer. The options decide it.
+/// The kind of program that runs in a peer's process, as determined by the start options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerKind {
-    /// A node that runs the executable of its origin, without `main`.
+    /// A node that runs the origin's own executable, but does not run its `main`.
     Node,
     /// A Rust node that `exec` starts. It runs its own `main`.
     Server,
-    /// A node of Erlang or Elixir.
+    /// An Erlang or Elixir node.
     Erlang,
     /// A program with the option `ready`.
     Program,
-    /// A program without `ready`, such as a command line tool. Its exit status is a result.
+    /// A program without the option `ready`, such as a command-line tool. Its exit status is treated as its result.
     Tool,
 }
 
@@ -28,7 +28,7 @@ impl PeerKind {
         }
     }
 
-    /// The protocol of its control connection.
+    /// Returns the protocol that this kind of peer speaks on its control connection, or `None` for a program.
     pub(crate) fn dialect(self) -> Option<Dialect> {
         match self {
             Self::Node | Self::Server => Some(Dialect::Rust),
@@ -38,7 +38,7 @@ impl PeerKind {
     }
 }
 
-/// What a node speaks on its control connection. A program has no such connection.
+/// The protocol that a node speaks on its control connection. A program has no control connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Rust,

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::diag::foreign::last_words::{self, LastWords};
 use crate::diag::reason::Reason;
 
-/// The bytes of a peer's output that are kept for reports.
+/// Number of bytes of a peer's output that are kept for reports.
 const KEPT: usize = 64 << 10;
 
 /// The prefix of lines that this crate prints.
@@ -25,7 +25,7 @@ impl Default for Tail {
 }
 
 impl Tail {
-    /// The newest `keeps` bytes.
+    /// Creates a buffer that keeps only the newest `keeps` bytes.
     pub(crate) fn of(keeps: usize) -> Self {
         Self { bytes: VecDeque::new(), keeps }
     }
@@ -37,15 +37,16 @@ impl Tail {
         self.bytes.extend(bytes);
     }
 
-    /// Returns what explains, in one line, that the peer went down for `reason`: the message of an abort, the last
-    /// panic, or the last line of a program that failed.
+    /// Returns the part of the output that explains in one line why the peer went down for `reason`: an abort message,
+    /// the last panic, or the last line of a failed program.
     pub(crate) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.starts_with(NOTE)).collect();
         LastWords::find(&lines, reason)
     }
 
-    /// Whether the last panic aborts the process, but has not done so yet: its backtrace takes up to a second.
+    /// Whether the last panic is about to abort the process. Printing the panic's backtrace can delay the abort by up
+    /// to a second.
     pub(crate) fn is_about_to_abort(&self) -> bool {
         last_words::is_about_to_abort(&self.text())
     }
@@ -55,8 +56,8 @@ impl Tail {
         String::from_utf8_lossy(&[a, b].concat()).into_owned()
     }
 
-    /// Returns the last `count` lines. If the node printed the cause of its end before them, half of the lines begin at
-    /// that cause.
+    /// Returns the last `count` lines. If the node printed a crash message before those lines, the first half of the
+    /// result is taken from the start of that message instead.
     pub(crate) fn lines(&self, count: usize) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();

@@ -1,4 +1,4 @@
-//! The end of a peer's descendants, and which of them are leaks.
+//! Waits for a peer's descendant processes to exit, and decides which of them were leaked.
 
 use std::sync::Arc;
 
@@ -10,12 +10,15 @@ use crate::protocol::wire::keeper::LeakedProcess;
 use crate::util::sanitize;
 use crate::util::timeouts::{Deadline, GONE};
 
-/// Processes that an Erlang node starts for itself. They notice its end by themselves.
+/// Helper processes that an Erlang node starts for itself. They detect the node's exit on their own, so they are not
+/// leaks.
 const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
-/// Waits until all descendants of the process have ended, and reports the leaked ones. A peer that a signal killed had
-/// no time to end its children: then a node leaks only processes outside its process group. A program leaks none, since
-/// it may give each process a group of its own. A process that survived SIGKILL is always reported.
+/// Waits until all descendants of the process have exited, and reports the leaked ones.
+///
+/// A peer that was killed by a signal had no time to stop its children. For such a node, only descendants outside its
+/// process group count as leaks. For such a program, no descendants count, because a program may put each child in a
+/// separate group. A process that survived SIGKILL is always reported.
 pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     if !peer.process.has_ended() {
         return;
@@ -40,7 +43,7 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     }
 }
 
-/// Removes the container, pod or job of a peer that is down. A failure is a leak.
+/// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.
 pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
     if let Some(stay) = peer.identity.stay()
         && let Err(failure) = stay.try_leave().await

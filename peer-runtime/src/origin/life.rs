@@ -1,4 +1,5 @@
-//! The side of a peer's life that its handles see: they send requests to the control task, and read what it publishes.
+//! The lifecycle state that a peer's handles share with its control task. The handles send requests, and read the state
+//! that the control task publishes.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -14,18 +15,19 @@ use crate::diag::state::PeerState;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 
-/// A request, and who waits for it. The sender is dropped without an answer if another cause ends the process first.
+/// A request, and an optional channel that notifies the requester. The sender is dropped without an answer if the
+/// process exits for another reason first.
 pub(super) type Order = (Request, Option<oneshot::Sender<()>>);
 
 pub(crate) struct Life {
     status: Mutex<Status>,
     orders: mpsc::UnboundedSender<Order>,
     gone: watch::Sender<bool>,
-    /// When the process was first seen to be ending, unless it has been seen healthy since.
+    /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen to be healthy.
     pub(super) ending_since: Mutex<Option<Instant>>,
-    /// Set before the state is `Down`.
+    /// How the process ended. Set before the state becomes `Down`.
     pub(super) ending: OnceLock<Ending>,
-    /// Set if the end was not requested, or was a failed stop.
+    /// Set if the process exited without being asked to, or if a requested stop failed.
     pub(super) unexpected: OnceLock<Arc<UnexpectedExit>>,
     pub(super) observations: Arc<Observations>,
 }
@@ -33,9 +35,9 @@ pub(crate) struct Life {
 #[derive(Clone, Debug)]
 pub(super) struct Status {
     pub(super) state: PeerState,
-    /// Whether a stop was requested. There is only one.
+    /// Whether a stop has been requested. A process accepts only one stop request.
     pub(super) is_stopping: bool,
-    /// Whether the peer is down, and `PeerDown::Continue` lets `stop` succeed once.
+    /// Whether the peer is down but, because of `PeerDown::Continue`, one call to `stop` will still succeed.
     pub(super) is_kept: bool,
 }
 
@@ -59,20 +61,22 @@ impl Life {
         self.status.lock().clone()
     }
 
-    /// Only the control task calls this.
+    /// Publishes a new state to the handles. Only the control task calls this.
     pub(super) fn publish(&self, state: PeerState, is_kept: bool) {
         let mut status = self.status.lock();
         (status.state, status.is_kept) = (state, is_kept);
     }
 
-    /// Only the control task calls this, as its last step.
+    /// Announces that the process is gone. The control task calls this as its last step.
     pub(super) fn publish_gone(&self) {
         self.gone.send_replace(true);
     }
 
-    /// Drops all orders, now and later, so that those who wait for them go on. Only the control task calls this.
+    /// Drops all pending orders and rejects future ones, so that their requesters stop waiting. Only the control task
+    /// calls this.
     pub(super) fn refuse_orders(&self, inbox: &mut mpsc::UnboundedReceiver<Order>) {
-        // Each order is sent under this lock. A `send` that overlapped `close` would stay in the channel for ever.
+        // Every order is sent under this lock. Without the lock, an order sent concurrently with `close` could stay in
+        // the channel forever.
         let status = self.status.lock();
         inbox.close();
         drop(status);
@@ -81,7 +85,7 @@ impl Life {
 
     pub(super) fn request(&self, request: Request) {
         let _status = self.status.lock();
-        // Fails if the process has ended.
+        // The send fails if the process has already exited.
         let _ = self.orders.send((request, None));
     }
 
@@ -95,32 +99,32 @@ impl Life {
             return Err(status.clone());
         } else {
             status.is_stopping = true;
-            // Fails if the process has ended, which `wait` reports.
+            // The send fails if the process has already exited. The caller learns that through `wait`.
             let _ = self.orders.send((request, Some(done)));
         }
         Ok(wait)
     }
 
-    /// Begins to stop the peer because its scope ends, unless it is stopping or down.
+    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.
     pub(crate) fn end_with_scope(&self) {
         let _ = self.request_stop(Request::Stop(Reason::ScopeEnded));
     }
 
-    /// Kills the peer because its scope cannot wait for its stop.
+    /// Kills the peer because its scope has no time left to wait for a normal stop.
     pub(crate) fn abandon_with_scope(&self) {
         self.request(Request::Abandon(Reason::ScopeEnded));
     }
 
-    /// Waits until all earlier requests are delivered, and until a crash that has begun has ended the process. Returns
-    /// whether the process still runs.
+    /// Waits until all earlier requests are delivered. If the process has begun to crash, also waits for it to exit.
+    /// Returns whether the process is still running.
     pub(crate) fn confirm(&self) -> impl Future<Output = bool> + Send + use<> {
         let (_status, (done, wait)) = (self.status.lock(), oneshot::channel());
-        // Fails if the process has ended, which `wait` reports.
+        // The send fails if the process has already exited. The caller learns that through `wait`.
         let _ = self.orders.send((Request::Confirm, Some(done)));
         async { wait.await.is_ok() }
     }
 
-    /// Waits until the peer is gone, if it has begun to end.
+    /// If the process has begun to exit, waits until the peer is gone.
     pub(crate) async fn finish_crash(&self) {
         if !self.confirm().await {
             self.wait_gone().await;
@@ -137,7 +141,7 @@ impl Life {
         self.ending.get().map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
     }
 
-    /// Returns the reason, if the process had begun to end by itself at this time.
+    /// Returns the exit reason if the process had begun to exit on its own by `time`.
     pub(super) fn ended_by(&self, time: Instant) -> Option<Reason> {
         let exit = self.unexpected.get().filter(|exit| exit.at <= time && !exit.was_stopping())?;
         Some(exit.ending.exit.clone())

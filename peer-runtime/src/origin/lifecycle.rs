@@ -23,14 +23,14 @@ use crate::util::io_thread;
 use crate::util::timeouts::{self, PAUSED};
 
 impl Peer {
-    /// Stops the peer as its option `shutdown` says, and waits until it is gone: the process has ended, and its name
-    /// and ports are free. Mirrors OTP's `stop/1`, which does not wait for that.
+    /// Stops the peer as specified by its option `shutdown`, and waits until the peer is gone: the process has exited,
+    /// and its name and ports are free. Mirrors OTP's `stop/1`, except that OTP does not wait.
     ///
     /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use [`gone`](Self::gone) to wait.
     ///
     /// # Errors
-    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the test,
-    /// even if it ignores this error.
+    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the
+    /// test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
         let current = self.current();
         Stop(Box::pin(async move {
@@ -39,14 +39,15 @@ impl Peer {
             if done.await.is_ok() {
                 return Ok(());
             }
-            // Another cause ended it first. On the I/O thread, as in `kill`.
+            // The process exited for another reason first. Wait on the I/O thread, for the same reason as in `kill`.
             let error = io_thread::run(async move { went_down(&current, "stop").await });
             Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
         }))
     }
 
-    /// Waits until the peer is gone, whatever ends it, and returns the reason. Then the process has ended, and its name
-    /// and ports are free. It waits for the current process, which a [`restart`](Self::restart) ends.
+    /// Waits until the peer is gone for any reason, and returns that reason. By then the process has exited, and its
+    /// name and ports are free. The wait applies to the current process, so a [`restart`](Self::restart) also completes
+    /// it.
     pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
         let current = self.current();
         async move {
@@ -62,13 +63,15 @@ impl Peer {
     ///
     /// A kill does not count as a crash: it fails no test, even with [`PeerDown::Crash`](crate::PeerDown::Crash). With
     /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds afterwards. `kill` also
-    /// ends a peer that is booting, paused or being stopped. A `stop` in progress then fails with the reason. Behind a
-    /// prefix such as `ssh` it kills the prefix, and the node ends with its connection.
+    /// works on a peer that is booting, paused or being stopped. A `stop` in progress then fails, and reports the kill
+    /// as the reason. If the node was started through a prefix such as `ssh`, `kill` kills the prefix process, and the
+    /// node exits when it loses its connection.
     ///
-    /// A crash that has already begun stays a crash. `kill` then waits a few seconds for its exit status, and fails.
+    /// If the process has already begun to crash, its exit still counts as a crash. `kill` then waits a few seconds for
+    /// the exit status, and returns an error.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is already down, or if another cause ended it first.
+    /// `is_noproc` if the peer is already down, or if it exited for another reason before the kill.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -87,7 +90,8 @@ impl Peer {
         let current = self.current();
         async move {
             check_alive(&current, "kill", true)?;
-            // On the I/O thread: the caller may be the destructor of a thread-local, where tokio's waits panic.
+            // Run on the I/O thread, because the caller may be a thread-local destructor, in which waiting with tokio
+            // panics.
             let killed = io_thread::run(async move {
                 if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
             });
@@ -95,15 +99,16 @@ impl Peer {
         }
     }
 
-    /// Cuts the power: kills the node as [`kill`](Self::kill) does, and returns its directory to what it had synced,
-    /// names included. [`restart`](Self::restart) starts it again. Needs the feature `faults`. OTP has no such function.
+    /// Simulates a power loss: kills the node as [`kill`](Self::kill) does, and rolls its directory back to the
+    /// contents and file names that the node had synced. [`restart`](Self::restart) starts the node again. Needs the
+    /// feature `faults`. OTP has no such function.
     ///
-    /// It also works on a node that is down: an exit or a kill syncs nothing. If the future is dropped, the power loss
-    /// continues.
+    /// This also works on a node that is already down, because neither an exit nor a kill syncs anything. If the future
+    /// is dropped, the power loss continues.
     ///
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk); `is_noproc` during a restart.
-    /// If the disk could not follow the node's syncs, the error says why, and no file changes.
+    /// If the node's syncs could not be tracked, the error says why, and no file is changed.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -131,16 +136,18 @@ impl Peer {
         super::disk::Disk(self.clone())
     }
 
-    /// Sends `signal` to the node's process alone. It does not wait for the effect: use [`gone`](Self::gone) or
-    /// [`wait_for_line`](Self::wait_for_line). Behind a prefix that keeps running, such as `strace`, the node gets the
-    /// signal. A paused peer gets it after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
+    /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal to take effect: use
+    /// [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that. If the node was started through a
+    /// prefix that keeps running, such as `strace`, the signal goes to the node and not to the prefix. A paused peer
+    /// receives the signal after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
     ///
-    /// An end by this signal does not count as a crash: it fails no test, even with
-    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for exit status 128 plus the number of the signal,
-    /// and, after `Int`, `Quit` and `Term`, for status 0.
+    /// An exit caused by this signal does not count as a crash: it fails no test, even with
+    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number
+    /// and, after `Int`, `Quit` or `Term`, for exit status 0.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is already down; `is_bad_option` if `exec` starts it by `ssh` or in a container.
+    /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
+    /// container.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -159,19 +166,21 @@ impl Peer {
         Ok(())
     }
 
-    /// Pauses the node's process and everything below it (SIGSTOP), and waits until all of it has stopped. The node
-    /// keeps its connections, files and locks, and does nothing, like a node in a long garbage collection or on an
+    /// Pauses the node's process and all its descendants (SIGSTOP), and waits until all of them have stopped. The node
+    /// keeps its connections, files and locks, but does nothing, like a node in a long garbage collection or on an
     /// overloaded machine. OTP has no such function.
     ///
-    /// [`resume`](Self::resume) continues it. [`stop`](Self::stop), [`restart`](Self::restart) and the end of the scope
-    /// resume a paused peer first.
+    /// Call [`resume`](Self::resume) to let the peer continue. [`stop`](Self::stop), [`restart`](Self::restart) and the
+    /// end of the scope resume a paused peer first.
     ///
-    /// The state of the peer does not change. Calls to it time out as usual, and run after `resume`. The time of
-    /// `wait_boot` continues. Heartbeats do not end a paused peer. Pausing it again is not an error.
+    /// The state of the peer does not change. Calls to a paused peer time out as usual, and run after `resume`. The
+    /// `wait_boot` timer keeps running. Missed heartbeats do not take a paused peer down. Pausing a paused peer is not
+    /// an error.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a process below it does not
-    /// stop within 5 s, and then all of it continues; `is_bad_option` if `exec` starts it by `ssh` or in a container.
+    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a descendant process does not
+    /// stop within 5 s, in which case all processes are resumed; `is_bad_option` if the option `exec` starts the peer
+    /// over `ssh` or in a container.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -191,7 +200,7 @@ impl Peer {
         change(self.current(), true)
     }
 
-    /// Resumes a paused peer (SIGCONT). It has no effect on other peers. OTP has no such function.
+    /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such function.
     ///
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
@@ -200,7 +209,7 @@ impl Peer {
     }
 }
 
-/// The error of `operation` for a peer that is down or stopping.
+/// Builds the error that `operation` returns when the peer is down or stopping.
 fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     let (reason, what) = match status.state {
         PeerState::Down(reason) => (Some(reason.clone()), format!("the node is already down: {reason}")),
@@ -209,7 +218,7 @@ fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     peer.error(ErrorKind::NoProcess(reason), operation, what)
 }
 
-/// Returns an error of `operation` if the peer is down, or if it is being stopped and `may_end` is false.
+/// Fails with an error for `operation` if the peer is down, or if the peer is being stopped and `may_end` is false.
 fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
     let status = peer.life.status();
     if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
@@ -218,7 +227,7 @@ fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(),
     Ok(())
 }
 
-/// Waits for the end of the peer, and returns the error of the `operation` that failed because of it.
+/// Waits until the peer is gone, and returns the error for an `operation` that failed because the peer went down.
 async fn went_down(peer: &Incarnation, operation: &str) -> Error {
     let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
     let by = match ending.map(Ending::cause) {
@@ -236,16 +245,18 @@ pub(super) fn io_thread_ended(operation: &str) -> Error {
 
 async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
     let operation = if pauses { "pause" } else { "resume" };
-    // On the I/O thread, which has the timers, and so that it continues if this future is dropped.
+    // Run on the I/O thread, which provides the timers, so that the operation also continues if this future is dropped.
     let changed = io_thread::run(async move {
         check_alive(&current, operation, false)?;
-        // A pause must neither overtake a signal, nor suspend a crash that has begun.
+        // Confirm first, so that a pause neither overtakes an earlier signal nor suspends a process that has begun to
+        // crash.
         if !current.life.confirm().await {
             return Err(went_down(&current, operation).await);
         }
         let changed = {
             let _turn = current.pause.turn.lock().await;
-            // Under the lock: the end of the peer either undoes the pause, or this check finds it.
+            // Check again under the lock. A concurrent stop is then either seen by this check, or undoes the pause
+            // afterwards.
             check_alive(&current, operation, false)?;
             address::check_here(&current, operation)?;
             let signal = async {
@@ -288,7 +299,7 @@ fn describe(error: &io::Error) -> (ErrorKind, String) {
     }
 }
 
-/// The stop of a peer: a `'static` future that [`Peer::stop`] creates.
+/// The `'static` future that [`Peer::stop`] returns. Awaiting it stops the peer.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {

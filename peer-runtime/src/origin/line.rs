@@ -16,9 +16,9 @@ use std::time::Duration;
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct Line {
-    /// With its line break.
+    /// The text of the line, including its line break.
     text: String,
-    /// What was printed, if that is not valid UTF-8.
+    /// The original bytes of the line, stored only if they are not valid UTF-8.
     invalid: Option<Box<[u8]>>,
     time: Duration,
     is_stderr: bool,

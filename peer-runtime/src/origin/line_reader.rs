@@ -9,15 +9,15 @@ use super::spool::{Loss, Spool};
 use crate::util::lines;
 use crate::util::mutex::Mutex;
 
-/// A wait gets a longer line in pieces, so that its memory is bounded.
+/// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
 const LONGEST: usize = 4 << 20;
 
-/// Joins output that arrives in pieces into lines.
+/// Assembles chunks of output into lines.
 #[derive(Clone, Debug)]
 pub(super) struct Splitter {
     /// The incomplete line of each source, with the time of its first byte.
     unfinished: [Option<(Duration, Vec<u8>)>; 2],
-    /// Whether the current line of each source has lost its beginning. Such a line is left out.
+    /// For each source, whether the beginning of the current line was lost. Such a line is skipped.
     is_cut: [bool; 2],
     longest: usize,
 }
@@ -29,7 +29,7 @@ impl Default for Splitter {
 }
 
 impl Splitter {
-    /// Passes the lines that `bytes` complete to `found`, with the times of their first bytes.
+    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first byte arrived.
     fn push(&mut self, source: Source, time: Duration, bytes: &[u8], found: &mut dyn FnMut(Vec<u8>, Duration)) {
         let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
         for part in lines::split(bytes) {
@@ -52,7 +52,7 @@ impl Splitter {
         }
     }
 
-    /// Keeps only the line that is incomplete after `bytes`.
+    /// Consumes `bytes` without reporting any lines, and keeps only the incomplete last line.
     pub(super) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
         // `contains` is much faster than a search for a position.
         if bytes.contains(&b'\n') {
@@ -62,7 +62,7 @@ impl Splitter {
         self.push(source, time, bytes, &mut |_, _| {});
     }
 
-    /// Takes the incomplete lines.
+    /// Removes and returns the incomplete lines.
     fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
         let lines = std::mem::take(&mut self.unfinished).into_iter().zip([false, true]);
         lines.filter_map(|(line, is_stderr)| line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr)))
@@ -72,14 +72,14 @@ impl Splitter {
 /// The result of one step of a reader.
 pub(super) enum Next {
     Line(Line),
-    /// It has read some output, and there is more.
+    /// The reader has read a batch of output, and more is available. Call `next` again.
     More,
-    /// It has skipped output that is lost.
+    /// The reader has skipped a part of the output that was lost.
     Lost(Loss),
     End,
 }
 
-/// A place in the output of one process.
+/// A cursor that reads the output of one process line by line.
 #[derive(Debug)]
 pub(super) struct LineReader {
     position: u64,
@@ -88,15 +88,16 @@ pub(super) struct LineReader {
 }
 
 impl LineReader {
-    /// `splitter` has the lines that are incomplete at `position`.
+    /// Creates a reader at `position`. `splitter` holds the lines that are incomplete at that position.
     pub(super) fn at(position: u64, splitter: Splitter) -> Self {
         Self { position, splitter, lines: VecDeque::new() }
     }
 
-    /// All lines of the processes whose output lies between these positions. No line is cut into pieces.
+    /// Reads all lines of consecutive processes. `bounds` holds the spool position at which each process begins, and
+    /// then the end position. Long lines are not split.
     pub(super) fn all(spool: &Mutex<Spool>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
         let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
-        // Before gigabytes are read in vain.
+        // Check for lost output first, to avoid reading gigabytes only to fail afterwards.
         processes().try_for_each(|process| spool.lock().check(process))?;
         let mut all = Vec::new();
         for process in processes() {
@@ -110,7 +111,8 @@ impl LineReader {
         Ok(all)
     }
 
-    /// Takes the next line before the position `end`. If the output `is_complete`, its last line needs no line break.
+    /// Returns the next line before the position `end`. If `is_complete` is true, a last line without a line break is
+    /// returned too.
     pub(super) fn next(&mut self, spool: &Mutex<Spool>, end: u64, is_complete: bool) -> Next {
         if let Some(line) = self.lines.pop_front() {
             return Next::Line(line);
@@ -142,7 +144,7 @@ impl LineReader {
         Ok(())
     }
 
-    /// The incomplete lines, as far as it has read them.
+    /// Returns the incomplete lines that the reader has buffered so far.
     pub(super) fn unfinished(&self) -> Vec<Line> {
         self.splitter.clone().finish().collect()
     }

@@ -1,4 +1,4 @@
-//! A wait for a line that a peer prints.
+//! Waits for a peer to print a line.
 
 use std::fmt;
 use std::future::Future;
@@ -19,11 +19,11 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{CALL, Deadline, display};
 
-/// The line that [`Peer::wait_for_line`](crate::Peer::wait_for_line) waits for: one that contains a text, or one for
-/// which a closure returns `true`.
+/// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
+/// a closure that returns `true` for the line.
 ///
-/// A line is matched without its colours. For a text, and for a closure that captures nothing, it is then also tried as
-/// it is, so these can look for an escape sequence.
+/// Each line is first matched with its colour codes removed. If the pattern is a string, or a closure that captures
+/// nothing, the raw line is then tried too, so these patterns can search for an escape sequence.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -32,13 +32,14 @@ use crate::util::timeouts::{CALL, Deadline, display};
 /// ```
 pub struct LinePattern {
     matches: Box<dyn FnMut(&str) -> bool + Send>,
-    /// The name of the line in errors.
+    /// How error messages describe the expected line.
     name: String,
-    /// Whether it may see a line twice. A closure with state may count lines.
+    /// Whether `matches` may be called twice for the same line. False for a closure with state, which might be counting
+    /// lines.
     is_stateless: bool,
-    /// The length of the text that it searches for; 0 for a closure.
+    /// The length of the search string, or 0 if the pattern is a closure.
     length: usize,
-    /// For each stream, the end of the last piece of a very long line, where the text may have begun.
+    /// For each stream, the tail of the previous piece of a very long line. A match may begin in that tail.
     begun: [Vec<u8>; 2],
 }
 
@@ -47,7 +48,7 @@ impl LinePattern {
         self.accepts_alone(line) || self.spans_pieces(line)
     }
 
-    /// Whether the text begins in the previous piece of a very long line, and ends in this one.
+    /// Whether a match begins in the previous piece of a very long line and ends in the piece `line`.
     fn spans_pieces(&mut self, line: &Line) -> bool {
         let (bytes, begun) = (line.bytes(), &mut self.begun[usize::from(line.is_stderr())]);
         let mut seam = std::mem::take(begun);
@@ -107,10 +108,10 @@ impl fmt::Debug for LinePattern {
     }
 }
 
-/// A wait for a line: a `'static` future.
+/// A `'static` future that waits for a line of a peer's output.
 ///
-/// [`Peer::next_line`](crate::Peer::next_line) and [`Peer::wait_for_line`](crate::Peer::wait_for_line) create it. It
-/// waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
+/// [`Peer::next_line`](crate::Peer::next_line) and [`Peer::wait_for_line`](crate::Peer::wait_for_line) return this
+/// future. It waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -128,7 +129,7 @@ pub struct LineWait {
     /// `None` accepts any line.
     pattern: Option<LinePattern>,
     timeout: Duration,
-    /// Set by the first poll.
+    /// The wait in progress, created by the first poll.
     running: Option<RunningWait>,
 }
 
@@ -140,7 +141,7 @@ impl LineWait {
         Self { peer, reader, pattern, timeout: CALL, running: None }
     }
 
-    /// Sets the time limit, from the first poll. It can be [`UNLIMITED`](crate::UNLIMITED).
+    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -165,20 +166,21 @@ impl LineWait {
     }
 }
 
-/// Why a wait ends without its line.
+/// Why a wait ended without finding a matching line.
 enum Miss {
     Lost(Loss),
     Down(Reason),
     TimedOut,
 }
 
-/// Searches the output that has arrived by now. The reader keeps its place if the future is dropped.
+/// Searches the output that has arrived so far. The reader keeps its position if the future is dropped.
 async fn search(
     peer: &Incarnation,
     reader: &Mutex<LineReader>,
     pattern: &mut Option<LinePattern>,
 ) -> Option<Result<Line, Miss>> {
-    // In this order, so that nothing is missed: a peer that is down prints nothing more.
+    // Read the state before the end position, so that no output is missed: once the peer is down, the end position is
+    // final.
     let (state, end) = (peer.life.state(), peer.console.end());
     let is_complete = matches!(state, PeerState::Down(_));
     loop {
@@ -186,7 +188,7 @@ async fn search(
         match next {
             Next::Line(line) if pattern.as_mut().is_none_or(|pattern| pattern.accepts(&line)) => return Some(Ok(line)),
             Next::Line(_) => {}
-            // A long search must not hold up the other tasks of the test.
+            // Yield, so that a long search does not block the test's other tasks.
             Next::More => yield_now().await,
             Next::Lost(loss) => return Some(Err(Miss::Lost(loss))),
             Next::End => return if let PeerState::Down(reason) = state { Some(Err(Miss::Down(reason))) } else { None },
@@ -194,7 +196,8 @@ async fn search(
     }
 }
 
-/// Lets the executor run other tasks. tokio's function would hang in another executor that blocks a thread of tokio.
+/// Lets the executor run other tasks. `tokio::task::yield_now` would hang if it were polled by another executor that is
+/// blocking a tokio thread.
 async fn yield_now() {
     let mut has_yielded = false;
     let once = std::future::poll_fn(|cx| {
@@ -215,7 +218,7 @@ async fn wait(
 ) -> Result<Line, Error> {
     let look = async {
         loop {
-            // Taken before the output is read, so that nothing is missed.
+            // Register for the notification before reading the output, so that no new output is missed.
             let printed = peer.console.printed.notified();
             match search(&peer, &reader, &mut pattern).await {
                 Some(found) => return found,
@@ -225,7 +228,8 @@ async fn wait(
     };
     let found = match io_thread::within(Deadline::of_user(timeout), look).await {
         Some(found) => found,
-        // The limit is for the peer. What it has printed in time is searched, however long that takes.
+        // The time limit applies to the peer, not to the search. Search all output that arrived in time, however long
+        // that takes.
         None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(Miss::TimedOut)),
     };
     let operation = |pattern: &Option<LinePattern>| {

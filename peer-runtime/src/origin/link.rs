@@ -1,4 +1,5 @@
-//! The state of a peer's control connection. For a program, only its standard input is left of that.
+//! The state of a peer's control connection. A program has no control connection, and uses this state only for its
+//! standard input.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{OnceLock, Weak};
@@ -18,18 +19,20 @@ pub(crate) struct Link {
     pub(super) hello: OnceLock<Hello>,
     pub(super) outbox: Outbox,
     pub(super) calls: PendingCalls,
-    /// Backtraces of the node's panics, as long as something may fetch them.
+    /// Weak references to the backtraces of the node's panics that may still be fetched.
     pub(super) backtraces: Mutex<Vec<Weak<RemoteBacktrace>>>,
-    /// Whether the node has announced its `exit`.
+    /// Whether the node has announced that it is about to call `exit`.
     pub(super) has_halted: AtomicBool,
-    /// Set from the end of the console until the node proves that its TCP connection is still open.
+    /// Set when the node's console closes, and cleared when the node proves that its TCP connection is still open.
     pub(super) is_in_doubt: AtomicBool,
-    /// The process of the node, while it is connected, if that is a descendant of the spawned process on this machine.
+    /// The node's process id, if the node is a descendant of the spawned process on this machine. Cleared when the
+    /// connection ends.
     pub(super) behind_prefix: Mutex<Option<u32>>,
 }
 
 impl Link {
-    /// The number of the node's process in addresses. Known after its hello.
+    /// Returns the number that identifies the node's process in mailbox addresses. `None` until the node has sent its
+    /// hello.
     pub(crate) fn home(&self) -> Option<u128> {
         self.hello.get().map(|hello| hello.home)
     }

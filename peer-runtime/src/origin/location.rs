@@ -1,4 +1,5 @@
-//! The host in the full name `name@host` of a peer, as far as its options tell before it starts.
+//! Determines the host in a peer's full name `name@host` from the options, as far as that is possible before the peer
+//! starts.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -16,9 +17,9 @@ const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 pub(super) enum Location {
     /// The host with this name.
     Named(String),
-    /// The host to which a launcher leads. Only the node there will know its name.
+    /// The host that a launcher connects to. Its name is unknown until the node on that host reports it.
     Behind {
-        /// The destination of `ssh`, or else the name of the launcher.
+        /// The name to display: the destination for `ssh`, and otherwise the name of the launcher.
         shown: String,
         /// The launcher with its arguments.
         command: String,
@@ -26,8 +27,8 @@ pub(super) enum Location {
 }
 
 impl Location {
-    /// Returns `None` for this machine, and for a host of `PEER_PLACEMENT`: that variable must not change which names a test
-    /// can use.
+    /// Returns the location that the options specify. Returns `None` for this machine, and also for a host chosen by
+    /// `PEER_PLACEMENT`, because that variable must not change which peer names a test can use.
     pub(super) fn of(options: &StartOptions) -> Option<Self> {
         options.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
             Some(host) if launch::may_be_placed(host) => None,
@@ -50,7 +51,7 @@ impl Location {
         named.unwrap_or_else(|| Self::Behind { shown, command: format!("{:?} {:?}", host.launcher, host.args) })
     }
 
-    /// The location behind the option `exec`, if that begins with a launcher.
+    /// Returns the location that the option `exec` leads to, if its command begins with a launcher.
     pub(super) fn of_prefix(exec: &Exec) -> Option<Self> {
         let (launcher, words) = (exec.launcher()?, words(&exec.args));
         let behind = |shown, words: &[Cow<'_, str>]| Self::Behind { shown, command: format!("{launcher} {words:?}") };
@@ -66,7 +67,7 @@ impl Location {
         matches!(self, Self::Named(_))
     }
 
-    /// A name that only the peer `name` at this location has.
+    /// Combines `name` with this location into a name that is unique across locations.
     pub(super) fn qualify(&self, name: &str) -> String {
         let (Self::Named(host) | Self::Behind { command: host, .. }) = self;
         format!("{name}@{host}")
@@ -88,7 +89,8 @@ fn without_user(destination: &str) -> String {
     destination.rsplit('@').next().unwrap_or_default().to_owned()
 }
 
-/// The host name that the arguments of `docker run` set. The first one counts: a later `-h` may be for the program.
+/// Returns the host name that the arguments of `docker run` set. Only the first such flag counts, because a later `-h`
+/// may be an argument of the program in the container.
 fn host_name(words: &[Cow<'_, str>]) -> Option<Location> {
     let value = |at: usize| match &*words[at] {
         "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
@@ -101,7 +103,7 @@ fn host_name(words: &[Cow<'_, str>]) -> Option<Location> {
 fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
     let mut at = 0;
     while let Some(flags) = words.get(at)?.strip_prefix('-') {
-        // A value follows its flag in the same word, or else in the next one.
+        // Skip the flag and its value. The value is either in the same argument as the flag, or in the next argument.
         at += 1 + usize::from(flags.find(|flag| SSH_VALUES.contains(flag)).is_some_and(|flag| flag + 1 == flags.len()));
     }
     Some(at)

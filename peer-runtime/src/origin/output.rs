@@ -1,4 +1,5 @@
-//! The newest output of a process, for reports and for the look at a crash. The [`Spool`](super::spool::Spool) has all of it.
+//! The most recent output of a process, used for reports and for crash detection. The [`Spool`](super::spool::Spool)
+//! holds the complete output.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use super::last_output::Tail;
 use crate::diag::panic::printed_location;
 use crate::util::bounded_log::BoundedLog;
 
-/// The bytes of output that are kept of each process.
+/// Number of bytes of recent output that are kept for each process.
 const KEPT: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,12 +20,12 @@ pub(super) enum Source {
 
 #[derive(Debug)]
 struct Piece {
-    /// Counted from the start of the process.
+    /// When the bytes arrived, measured from the start of the process.
     time: Duration,
     bytes: Box<[u8]>,
 }
 
-/// The newest output of a peer, and the notes in between.
+/// The most recent output of a peer, interleaved with the origin's notes.
 #[derive(Debug)]
 pub(super) struct Output(BoundedLog<Piece>);
 
@@ -41,7 +42,8 @@ impl Output {
         }
     }
 
-    /// When the standard hook first printed a panic of the main thread, for each source location.
+    /// For each source location, returns when the default panic hook first printed a main-thread panic at that
+    /// location.
     pub(super) fn first_panics_of_main(&self) -> HashMap<String, Duration> {
         const START: &str = "thread 'main'";
         let (mut text, mut ends, mut first) = (String::new(), Vec::new(), HashMap::new());

@@ -1,4 +1,5 @@
-//! Copies the option `files` into the directory of a peer. What the peer has written or deleted there stays so.
+//! Copies the files listed in the option `files` into a peer's directory. Files that the peer has written or deleted
+//! there are left as they are.
 
 use std::collections::HashMap;
 use std::io;
@@ -12,32 +13,34 @@ use crate::process::host::HostConnection;
 use crate::util::files::{self, CopiedFile, Placed};
 use crate::util::mutex::Mutex;
 
-/// How many files a note names.
+/// Maximum number of files that a console note lists.
 const NAMED: usize = 5;
 
-/// What the directory of a peer has got.
+/// A record of the files that have been copied into a peer's directory.
 #[derive(Default)]
 pub(super) struct Copied {
-    /// A new connection to a host has a new directory.
+    /// The host connection of the last copy. A new connection has a new directory, which makes this record obsolete.
     host: Weak<HostConnection>,
-    /// The options of the last copy.
+    /// The options that the last copy used.
     options: Weak<StartOptions>,
-    /// Relative to the directory. If one of these files is missing, the peer has deleted it.
+    /// The copied files, by their path relative to the peer's directory. If one of them is missing, the peer has
+    /// deleted it.
     paths: HashMap<PathBuf, Source>,
 }
 
-/// The path of a copied file on this machine, and when it was last changed.
+/// The source path of a copied file on this machine, and its modification time.
 type Source = (PathBuf, Option<SystemTime>);
 
 fn source(file: &CopiedFile) -> Source {
     (file.from.clone(), file.from.metadata().and_then(|found| found.modified()).ok())
 }
 
-/// The files that the directory has kept in place of those of the option.
+/// Describes the files that were not copied, because the peer's directory keeps its own version of them.
 pub(super) struct Kept {
-    /// For the console.
+    /// The note to show on the console.
     pub(super) note: String,
-    /// The first one that the test has changed or added since the last copy. The peer does not get what the test meant it to.
+    /// The first skipped file that the test has changed or added since the last copy. The peer does not get the version
+    /// that the test intended.
     pub(super) outdated: Option<PathBuf>,
 }
 
@@ -49,8 +52,8 @@ fn invalid(options: &StartOptions, error: &io::Error) -> Error {
     Error::option("files", format!("{:?}", options.files), error)
 }
 
-/// Copies the files, unless an earlier start with these options has. Returns a note if the directory keeps other
-/// files in their place. Runs on the I/O thread.
+/// Copies the files, unless an earlier start with the same options has already copied them. Returns a note if some
+/// files were skipped because the directory keeps its own version. Runs on the I/O thread.
 pub(super) async fn copy(
     options: &Arc<StartOptions>,
     copied: &Mutex<Copied>,
@@ -76,7 +79,7 @@ pub(super) async fn copy(
             .map_err(|failure| Error::boot_failed(BootFailure::Host(failure)))?,
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
-            // Not on the I/O thread: they may be large.
+            // Copy off the I/O thread, because the files may be large.
             let placed = tokio::task::spawn_blocking(move || files::copy(&files, &directory)).await;
             placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?
         }

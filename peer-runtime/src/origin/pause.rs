@@ -20,10 +20,10 @@ impl Pause {
     }
 
     pub(super) async fn begin(&self, process: &Process) -> io::Result<()> {
-        // Set first, so that a caller that finds the process stopped also finds the cause.
+        // Set the flag first, so that anyone who finds the process stopped also sees that it was paused.
         self.is_paused.store(true, Ordering::Release);
         if let Err(error) = process.pause().await {
-            // Some of its processes may have stopped.
+            // Undo the partial pause, because some of the peer's processes may already have stopped.
             self.end(process).await?;
             return Err(error);
         }

@@ -55,7 +55,7 @@ impl Peer {
     /// result, unless [`Call::timeout`] sets another limit. Calls run concurrently, in no particular order.
     ///
     /// # Errors
-    /// - `is_panic` if the function panicked, with message, place and backtrace
+    /// - `is_panic` if the function panicked, with the message, source location and backtrace
     /// - `is_undef` if the function has no `#[remote]`, or if the node runs another build: use [`apply`](Self::apply)
     /// - `is_returned` if the function returned the error of a [`peer::Result`](crate::Result)
     /// - `is_timeout` if the result took too long
@@ -68,28 +68,30 @@ impl Peer {
         self.call_as(std::any::type_name::<F>(), function, args)
     }
 
-    /// Like [`call`](Self::call), but reports name the call `shown`.
+    /// Like [`call`](Self::call), but reports display the call under the name `shown`.
     pub(crate) fn call_as<F, A, M>(&self, shown: impl Into<Arc<str>>, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
     {
-        // Only the name of its type is needed.
+        // Only the type name of `function` is needed, not its value.
         let _ = function;
         let current = self.current();
         let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
         Call::new(current, shown, frame, codec::from_postcard, F::to_message_pack)
     }
 
-    /// Calls the function `name` of `module` on a node of any build, such as another executable. Mirrors the arguments
-    /// of OTP's `call/4,5`.
+    /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
+    /// The parameters mirror OTP's `call/4,5`.
     ///
     /// The type of the result must be known: write `let () = ...` for a function that returns nothing.
     ///
     /// # Errors
-    /// The same as [`call`](Self::call), and `is_badarg`, with both signatures, if the node cannot decode the
-    /// arguments. They travel as MessagePack, which does not distinguish `Some(None)` from `None`.
+    /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
+    /// shows the signatures of both the caller and the function. Arguments are encoded as MessagePack, which does not
+    /// distinguish `Some(None)` from `None`.
     ///
-    /// In a node of Erlang or Elixir, arguments and result are terms. `exception` returns what the function raised.
+    /// For an Erlang or Elixir node, the arguments and the result are Erlang terms. If the function raises an
+    /// exception, the error's `exception` method returns it.
     ///
     /// ```
     /// # mod admin { #[peer::remote] pub fn rows(table: String) -> usize { table.len() } }
@@ -116,7 +118,7 @@ impl Peer {
         Call::new(current, format!("{module}::{name}"), frame, decode, |result| Some(result.to_vec()))
     }
 
-    /// Calls a function by module and name without waiting for its result, in a node of Erlang.
+    /// Calls a function in an Erlang node by module and name, without waiting for the result.
     ///
     /// Mirrors OTP's `cast/4`.
     ///
@@ -138,11 +140,12 @@ impl Peer {
         );
     }
 
-    /// Runs a text in a node of Erlang, and returns its value: a text of Elixir if the node was started with
-    /// [`Erlang::elixir`](crate::erlang::Erlang::elixir), otherwise of Erlang.
+    /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the node was started with
+    /// [`Erlang::elixir`](crate::erlang::Erlang::elixir), and Erlang otherwise.
     ///
     /// # Errors
-    /// `is_badarg` if the text is not valid, [`exception`](Error::exception) if it raises one, `is_timeout`.
+    /// `is_badarg` if the code is not valid; an error with an [`exception`](Error::exception) if the code raises an
+    /// exception; `is_timeout` if the evaluation takes too long.
     ///
     /// ```no_run
     /// use peer::erlang::Erlang;
@@ -157,7 +160,8 @@ impl Peer {
         super::erlang::Eval::new(self.current(), code.into())
     }
 
-    /// Calls `function` on the node, and does not wait for it. The console shows its errors. Mirrors OTP's `cast/4`.
+    /// Calls `function` on the node without waiting for the result. Any error is shown on the console. Mirrors OTP's
+    /// `cast/4`.
     pub fn cast<F, A, M>(&self, function: F, args: A)
     where
         F: RemoteFn<A, M>,
@@ -185,19 +189,19 @@ impl Peer {
         send::note_failure(&current, send::message(&current, to.into().0, &message));
     }
 
-    /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share its barriers. Use it in
-    /// tests that share the nodes of a group, and in nodes that have peers of their own.
+    /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the scope's barriers.
+    /// Use this method in tests that share the nodes of a group, and in nodes that have peers of their own.
     ///
-    /// In the barriers of a group the origin takes no part, since several tests may share the nodes. It does if all
-    /// participants use [`Barrier::parties`].
+    /// By default the origin does not take part in the barriers of a group, because several tests may share the group's
+    /// nodes. The origin does take part if all participants use [`Barrier::parties`].
     pub fn barrier(&self, name: &str) -> Barrier {
         Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
 
     /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
     ///
-    /// A test that reads `Down` has noticed the crash, which then does not fail it. To log the state, print the `Peer`
-    /// with `{:?}`, which has no such effect.
+    /// If this method returns `Down`, the test counts as having noticed the crash, and the crash no longer fails the
+    /// test. To log the state without that effect, print the `Peer` with `{:?}`.
     pub fn state(&self) -> PeerState {
         let current = self.current();
         let state = current.life.state();
@@ -207,22 +211,25 @@ impl Peer {
         state
     }
 
-    /// Returns the full name of the node, `name@host`. Behind a prefix such as `ssh`, the host is `nohost` until the
-    /// node has started. A node of Erlang can have another host in its cluster: call `erlang:node/0` there.
+    /// Returns the full name of the node, `name@host`. With a prefix such as `ssh`, the host is `nohost` until the node
+    /// has started. An Erlang node may have a different host name in its cluster; call `erlang:node/0` in the node to
+    /// get that name.
     pub fn node(&self) -> String {
         self.current().identity.node()
     }
 
-    /// Returns the IP address at which the test and other nodes reach this peer: 127.0.0.1 on this machine, and an address
-    /// of its host with the option [`on`](StartOptions::on) or `PEER_PLACEMENT`.
+    /// Returns the IP address at which the test and other nodes can reach this peer. This is 127.0.0.1 for a peer on
+    /// this machine, and an address of the peer's host if the option [`on`](StartOptions::on) or `PEER_PLACEMENT` is
+    /// set.
     ///
-    /// The node gets the same address from [`node::ip`](crate::node::ip). The variable `PEER_IP` chooses another one, in
-    /// the option `env` or on the host. Set it for a node behind an `exec` prefix, whose host the origin does not know.
+    /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different address, set the
+    /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable for a node that is started
+    /// through an `exec` prefix, because the origin does not know the host of such a node.
     pub fn ip(&self) -> IpAddr {
         address::ip(&self.current())
     }
 
-    /// Returns the address of a port of this peer, at its [`ip`](Self::ip).
+    /// Returns the socket address that combines this peer's [`ip`](Self::ip) with `port`.
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -239,11 +246,12 @@ impl Peer {
         &self.handle.launch_spec().name
     }
 
-    /// Returns the directory of the peer: what [`priv_dir`](crate::priv_dir) returns in it, and where it works with
-    /// [`own_dir`](StartOptions::own_dir). The path leaves room for a Unix socket with a name of 20 bytes.
+    /// Returns the peer's directory. This is the directory that [`priv_dir`](crate::priv_dir) returns inside the peer,
+    /// and the peer's working directory if [`own_dir`](StartOptions::own_dir) is set. The path is short enough to hold
+    /// a Unix socket with a 20-byte file name.
     ///
     /// # Errors
-    /// The peer runs on another host, its scope has ended, or the directory cannot be made.
+    /// Fails if the peer runs on another host, if its scope has ended, or if the directory cannot be created.
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -259,8 +267,8 @@ impl Peer {
         self.handle.launch_spec().owner.make_short_dir(&self.id().name)
     }
 
-    /// Returns the port with this name, from the `ports` of `#[peer_test]` or [of the start](StartOptions::ports). It
-    /// stays the same over a restart.
+    /// Returns the port with this name, as declared in the `ports` of `#[peer_test]` or [in the start
+    /// options](StartOptions::ports). The port stays the same across restarts.
     ///
     /// # Panics
     /// If the peer has no port with this name.
@@ -269,8 +277,9 @@ impl Peer {
         self.options().ports.get(name)
     }
 
-    /// Returns the options that the peer was started with, or those of the last [`restart_with`](Self::restart_with).
-    /// They include its name, and the host or endpoint that it got. A clone of them can be started again.
+    /// Returns the options that the peer was started with, or the options of the last
+    /// [`restart_with`](Self::restart_with). They include the peer's name and the host or endpoint that was assigned to
+    /// it. A clone of these options can be used for another start.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -285,28 +294,30 @@ impl Peer {
         self.handle.launch_spec().repeatable.as_ref()
     }
 
-    /// Returns the command line that its [`options`](Self::options) result in.
+    /// Returns the command line that is derived from the peer's [`options`](Self::options).
     pub fn command_line(&self) -> &[OsString] {
         &self.handle.launch_spec().command_line
     }
 
     /// Returns the id of the node's operating-system process, or `None` if the node runs on another host or in a
-    /// container. With the option [`on`](StartOptions::on), [`signal`](Self::signal) works there, too.
+    /// container. [`signal`](Self::signal) still works for such a node if it was started with the option
+    /// [`on`](StartOptions::on).
     ///
-    /// Behind a prefix, it is that of the prefix until the node has reported its own.
+    /// If the node is started through a command prefix, this is the id of the prefix process until the node has
+    /// reported its own id.
     pub fn os_pid(&self) -> Option<u32> {
         address::local_pid(&self.current())
     }
 
-    /// Writes `bytes` to the standard input of the peer. It never waits for a reader.
+    /// Writes `bytes` to the standard input of the peer. Never waits for the peer to read them.
     ///
     /// # Errors
-    /// The peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
+    /// Fails if the peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
     pub fn input(&self, bytes: impl AsRef<[u8]>) -> Result<(), Error> {
         send::feed(&self.current(), bytes.as_ref())
     }
 
-    /// Ends the standard input of the peer: readers find the end of the file after what was written.
+    /// Closes the standard input of the peer. The peer reads end-of-file after the bytes that were already written.
     ///
     /// # Errors
     /// The same as [`input`](Self::input).
@@ -319,15 +330,16 @@ impl Peer {
     /// Returns what the peer and its children have printed so far, on standard output and standard error. The last
     /// element can be an incomplete line.
     ///
-    /// Once the peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart) it is empty
-    /// again; [`all_output`](Self::all_output) has that of the earlier processes, too. [`Line::bytes`] has the exact bytes.
+    /// Once the peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart), the output
+    /// starts empty again; [`all_output`](Self::all_output) also includes the output of the earlier processes.
+    /// [`Line::bytes`] returns the exact bytes.
     ///
-    /// Up to 2 GiB of a peer's output are kept, most of it in a file. This function reads it into memory;
+    /// Up to 2 GiB of a peer's output are kept, mostly in a file. This function reads all of that output into memory;
     /// [`wait_for_line`](Self::wait_for_line) and [`next_line`](Self::next_line) do not.
     ///
     /// # Panics
-    /// If a part of the output is lost: it exceeds that limit, or the file cannot be written. A thread that is already
-    /// panicking gets one line that reports the loss.
+    /// If part of the output was lost, because it exceeded the 2 GiB limit or the file could not be written. If the
+    /// calling thread is already panicking, the function instead returns a single line that reports the loss.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -345,8 +357,8 @@ impl Peer {
         self.whole(current.console.lines())
     }
 
-    /// Returns what all processes of the peer have printed so far: the [`output`](Self::output) from before each
-    /// [`restart`](Self::restart), and then the current one. A line never spans two processes.
+    /// Returns everything that the peer has printed so far: the [`output`](Self::output) from before each
+    /// [`restart`](Self::restart), followed by the output of the current process. A line never spans two processes.
     ///
     /// # Panics
     /// The same as `output`.
@@ -369,9 +381,9 @@ impl Peer {
         self.whole(current.console.lines_of_all_processes())
     }
 
-    /// Waits for the next line that the peer prints, and takes it: all clones of this handle return each line only
-    /// once. It waits 5 s, unless [`LineWait::timeout`] sets another limit. See [`output`](Self::output) for what is
-    /// kept.
+    /// Waits for the next line that the peer prints, and consumes it. Each line is returned only once, even across
+    /// clones of this handle. Waits 5 s, unless [`LineWait::timeout`] sets another limit. See [`output`](Self::output)
+    /// for how much output is kept.
     ///
     /// # Errors
     /// The same as [`wait_for_line`](Self::wait_for_line).
@@ -391,15 +403,17 @@ impl Peer {
         LineWait::new(current, reader, None)
     }
 
-    /// Waits for a line that contains a text, or for which a closure returns `true`, and returns the line. It begins
-    /// with the first line of the process, unless [`LineWait::from_now`] skips the output so far. It waits 5 s, unless
-    /// [`LineWait::timeout`] sets another limit. It takes no lines from [`next_line`](Self::next_line).
+    /// Waits for a line that contains the given string, or for which the given closure returns `true`, and returns that
+    /// line. The search begins at the first line of the current process, unless [`LineWait::from_now`] skips the output
+    /// so far. Waits 5 s, unless [`LineWait::timeout`] sets another limit. The search does not consume lines, so
+    /// [`next_line`](Self::next_line) still returns them.
     ///
-    /// A line of more than 4 MiB arrives in pieces. A text is also found across two pieces.
+    /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans two pieces.
     ///
     /// # Errors
-    /// `is_timeout` if the line took too long; `is_noproc`, at once, if the peer is down or goes down without printing
-    /// it. Both show the last lines of the peer. It also fails if it reaches a part of the output that is lost.
+    /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is down or goes down
+    /// without printing the line. Both errors include the peer's last lines. The wait also fails if the search reaches
+    /// a part of the output that was lost.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -417,10 +431,12 @@ impl Peer {
         LineWait::new(current, reader, Some(pattern.into()))
     }
 
-    /// Returns how the process ended, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns `None` until
-    /// the peer is down. Behind a prefix that keeps running, such as `ssh`, it is the status of the prefix.
+    /// Returns the exit status of the process, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns
+    /// `None` until the peer is down. With a prefix that keeps running, such as `ssh`, this is the exit status of the
+    /// prefix process.
     ///
-    /// A test that reads the status expects it: a crash or a failed stop then does not fail the test.
+    /// A test that reads the exit status is assumed to expect it, so a crash or a failed stop no longer fails that
+    /// test.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -440,19 +456,21 @@ impl Peer {
 }
 
 impl Peer {
-    /// The lines, if none is lost. With only a part of them, an assertion that a line is absent could pass by mistake.
+    /// Returns the lines, or panics if any output was lost. With incomplete output, an assertion that a line is absent
+    /// could pass by mistake.
     #[track_caller]
     fn whole(&self, lines: Result<Vec<Line>, Loss>) -> Vec<Line> {
         let problem = match lines {
             Ok(lines) => return lines,
             Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
         };
-        // A second panic would abort the process.
+        // Panic only if this thread is not already panicking, because a second panic would abort the process.
         assert!(std::thread::panicking(), "{problem}");
         vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
     }
 
-    /// Its label, and its name in its scope, which has its host if another peer has the same name.
+    /// Returns the peer's label and its name within its scope. The name includes the host if another peer has the same
+    /// name.
     pub(crate) fn id(&self) -> &NodeId {
         &self.handle.launch_spec().id
     }
@@ -467,7 +485,7 @@ impl Peer {
         self.handle.current()
     }
 
-    /// Receives the unexpected exits of this peer from now on, across its restarts.
+    /// Subscribes to the future unexpected exits of this peer, across its restarts.
     #[cfg(feature = "faults")]
     pub(crate) fn exits(&self) -> tokio::sync::broadcast::Receiver<Arc<crate::api::unexpected_exit::UnexpectedExit>> {
         self.handle.launch_spec().exits.subscribe()

@@ -1,4 +1,4 @@
-//! Calls to a node of Erlang that the origin makes itself, and the exceptions of all calls.
+//! The origin's internal calls to an Erlang node, and the handling of exceptions that any call raises.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,51 +13,55 @@ use crate::term::{self, Atom, Term};
 use crate::util::io_thread;
 use crate::util::timeouts::Deadline;
 
-/// The text of an exception, which the node of Erlang makes itself.
+/// Time limit for the Erlang node to format an exception as text.
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
-/// Starts the applications of a node that has booted. Then the node counts as started. Returns false if one fails.
+/// Starts the applications of a node that has booted, after which the node counts as started. Returns `false` if an
+/// application fails to start.
 pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
-    // Set once: a node starts once.
+    // This cannot fail, because a node starts only once.
     let _ = peer.erlang.node.set(node);
     match applications(peer).await {
         Some(Ok(())) => {}
         Some(Err(problem)) => {
             peer.console.note(&problem);
-            // Set once: nothing is started after it.
+            // This cannot fail, because no application is started after the first problem.
             let _ = peer.erlang.problem.set(problem);
             return false;
         }
         None => {
-            // Its exit status and its crash dump say why.
+            // The node is exiting. Wait for the exit, because the exit status and the crash dump give the reason.
             peer.life.wait_gone().await;
             return false;
         }
     }
     let node = peer.erlang.node.get().cloned().unwrap_or_default();
     if let Some(member) = peer.identity.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
-        // So that a monitor reports its end. Fails if it has ended already.
+        // Connect to the node, so that a node monitor reports its exit. Connecting fails if the node has already
+        // exited.
         member.connect(&node).await;
     }
-    // All nodes that are in no cluster have the same name: reports show that of the peer.
+    // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
     let name = if node.starts_with("nonode@") { peer.identity.node() } else { node };
     *peer.identity.node.lock() = name;
     true
 }
 
-/// Checks the applications of the boot, and starts those of the options. Returns `None` if the node is ending.
+/// Checks that the release's applications are running, then starts the applications listed in the options. Returns
+/// `None` if the node is exiting.
 async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     #[derive(serde::Deserialize)]
     struct Applications {
         running: Vec<(Atom, Term)>,
     }
     let erlang = peer.identity.options.erlang.as_ref()?;
-    // `wait_boot` limits the whole start.
+    // No deadline is needed here, because `wait_boot` limits the whole start.
     let deadline = Deadline::at(None);
-    // OTP reports the start even if a permanent application has failed. Then its controller no longer answers.
+    // OTP reports a successful start even if a permanent application has failed. In that case the application
+    // controller no longer answers this call.
     let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await {
         CallAnswer::Reply(info) => term::decode(&info).ok(),
-        // The controller has answered, beyond a small `frame_limit`.
+        // The application controller has answered, but the answer exceeds a small `frame_limit`.
         CallAnswer::Refused(..) => None,
         _ => return None,
     };
@@ -67,7 +71,8 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
         return Some(Err(format!("the application `{app}` of the release did not start")));
     }
     for app in &erlang.apps {
-        // Permanent: if one ends, so does the node, as in a release.
+        // Start the application as permanent, so that the node exits if the application stops, as it would in a
+        // release.
         let args = (Atom::new(app.clone()), Atom::constant("permanent"));
         let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await? {
             Ok(result) => match result.get::<Result<Term, Term>>() {
@@ -88,7 +93,7 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     Some(Ok(()))
 }
 
-/// Calls a function for the origin itself. Returns `None` without an answer.
+/// Makes an internal call to a function in the node. Returns `None` if no answer arrives.
 pub(super) async fn call<A: serde::Serialize>(
     peer: &Incarnation,
     module: &str,
@@ -122,25 +127,25 @@ pub(super) async fn call_encoded(
     }
     let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
     peer.link.outbox.send(&frame);
-    // The table answers every call that it removes.
+    // The table of pending calls answers every call before removing it, so this fallback is not expected to apply.
     answer.await.unwrap_or(CallAnswer::TimedOut)
 }
 
-/// The exception for a term that cannot be read.
+/// Builds the exception that stands in for a term that cannot be decoded.
 fn invalid(problem: &str) -> Exception {
     Exception { class: Class::Error, reason: Term::Binary(problem.into()), stack: Term::List(Vec::new()), text: None }
 }
 
-/// Answers a call whose function raised an exception, with the text that the node itself shows for it.
+/// Completes a call whose function raised an exception. The node itself is asked to format the exception as text.
 pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[u8]) {
-    // The process of the call was killed. This reason has no stack.
+    // The class `crash` means that the Erlang process running the call was killed. Such a reason has no stack trace.
     let was_killed = class == "crash";
     let class = Class::of(class);
     let (reason, stack) = match Term::decode(payload) {
         Ok(Term::Tuple(mut items)) if items.len() == 2 && !was_killed => {
             let mut stack = items.pop().unwrap_or_else(|| Term::List(Vec::new()));
             if let Term::List(frames) = &mut stack {
-                // The last one is the process that OTP makes for each call.
+                // Drop the last frame, which belongs to the process that OTP spawns for each call.
                 frames.pop_if(|frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER)));
             }
             (items.pop().unwrap_or_else(|| Term::List(Vec::new())), stack)
@@ -150,7 +155,8 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
     };
     let mut exception = Box::new(Exception { class, reason, stack, text: None });
     if peer.link.calls.is_question(seq) {
-        // Otherwise, a text that cannot be made would ask for its own text.
+        // Do not format exceptions of internal calls. Otherwise a failed formatting call would trigger another
+        // formatting call, without end.
         return connection::answered(peer, seq, CallAnswer::Raised(exception));
     }
     let peer = Arc::clone(peer);
@@ -160,7 +166,7 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
     });
 }
 
-/// The module of OTP that runs the calls.
+/// The OTP module that runs the calls in the node.
 const PEER: Term = Term::Atom(Atom::constant("peer"));
 
 async fn text(peer: &Incarnation, exception: &Exception) -> Option<String> {

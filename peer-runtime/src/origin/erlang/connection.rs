@@ -19,7 +19,7 @@ use crate::protocol::wire::message::ToOrigin;
 use crate::util::io_thread;
 use crate::util::name;
 
-/// Attaches the ends of the node's pipes.
+/// Attaches the origin's ends of the node's pipes.
 pub(in crate::origin) fn attach(
     context: ConnectionContext,
     stdin: OwnedFd,
@@ -34,7 +34,7 @@ pub(in crate::origin) fn attach(
     let is_standard_io = peer.identity.options.connection == Connection::StandardIo;
     let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
     peer.link.outbox.translate(Encoder { framing, translate: write_to_peer });
-    // Such a node says no hello.
+    // An Erlang node sends no hello message, so create one on its behalf.
     connection::greet(peer, Hello { build: 0, os_pid: peer.identity.os_pid(), host: name::short_host(), home: 0 });
     let stream =
         Stream::translated(Decoder::new(framing, read_to_origin).substituting(too_large), peer.link.frame_limit);
@@ -66,7 +66,8 @@ async fn connect(context: ConnectionContext, listener: Listener, stream: Stream)
     }
 }
 
-/// Handles the messages that a Rust node does not send, or means differently. Returns false for all others.
+/// Handles the messages that only Erlang nodes send, or that mean something else when an Erlang node sends them.
+/// Returns `false` for all other messages.
 fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]) -> bool {
     match *message {
         ToOrigin::Started { node } => drop(io_thread::spawn(finish_boot(context.clone(), node.to_owned()))),

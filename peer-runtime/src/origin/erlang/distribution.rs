@@ -1,4 +1,5 @@
-//! Distribution as the control connection of an Erlang node. A process of this node stands for OTP's control process.
+//! Uses Erlang distribution as the control connection of an Erlang node. A process on the origin's own distribution
+//! node plays the role of OTP's control process.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -17,8 +18,8 @@ use crate::util::io_thread::{self, Pending};
 use crate::util::name;
 use crate::util::timeouts::{Deadline, UNLIMITED};
 
-/// The node of this process for peers that name no other. Each cookie has one for short names and one for long names. The
-/// default cookie is random.
+/// Returns the origin's own distribution node, which serves peers whose options name no cluster. For each cookie, there
+/// is one such node for short names and one for long names. The default cookie is random.
 pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<distribution::Member, Error> {
     static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> = Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
@@ -27,14 +28,16 @@ pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<dist
     }
     let name = format!("{}@{}", name::random_name(None), if is_long { "127.0.0.1" } else { "localhost" });
     let options = cookie.map_or_else(distribution::node, |cookie| distribution::node().cookie(cookie));
-    // Its peers are on this machine, where the kernel reports their end. A silent one is only paused.
+    // Disable the tick timeout. The peers run on this machine, where the kernel reports their exit, so a silent peer is
+    // merely paused.
     let node = options.name(name).ticktime(UNLIMITED).start().await?;
     let member = node.member();
     nodes.push((cookie.map(str::to_owned), is_long, node));
     Ok(member)
 }
 
-/// Carries the control connection between `socket` and the node that has the pid of `process`, until the socket is closed.
+/// Forwards the control connection between `socket` and the Erlang node that was given the pid of `process`, until the
+/// socket is closed.
 pub(super) fn carry(
     member: distribution::Member,
     mut process: Process,
@@ -52,7 +55,7 @@ pub(super) fn carry(
                         control.send(&process, &term).await;
                         None
                     }
-                    // The end of `process` ends the node.
+                    // Returning drops `process`, which makes the Erlang node exit.
                     None => return,
                 },
                 Some(reply) = io_thread::next(&mut control.calls), if !control.calls.is_empty() => Some(reply),
@@ -78,14 +81,15 @@ pub(super) fn carry(
 
 struct Control {
     member: Arc<distribution::Member>,
-    /// Known when it has started.
+    /// The name of the Erlang node, known once the node has started.
     node: Option<Atom>,
-    /// The calls in flight. Each becomes the reply.
+    /// The calls in flight. Each future resolves to the encoded reply.
     calls: Pending<Vec<u8>>,
 }
 
 impl Control {
-    /// Ends a node that has missed its ticks. Otherwise it would exit with status 0, as if it had finished.
+    /// Reports a node that has missed its ticks, so that the node is killed. Otherwise it would exit with status 0, as
+    /// if it had finished normally.
     fn report_silence(&self, change: NodeEvent, context: &ConnectionContext) {
         if let NodeEvent::Down { node, reason } = change
             && self.node == Some(node)
@@ -96,14 +100,14 @@ impl Control {
         }
     }
 
-    /// Handles a message of the node. Returns what the control process is to receive.
+    /// Handles a message from the Erlang node. Returns the message to forward to the control process, if any.
     async fn receive(&mut self, process: &Process, message: Vec<u8>) -> Option<Vec<u8>> {
         if let Request::Call { from, tag, request } = Request::read(&message) {
             let mut answer = Vec::new();
             match Reader::new(request).atom() {
-                // It asks who prints its output.
+                // The node asks for its group leader, the process that prints its output.
                 Ok(request) if request == "group_leader" => process.pid().append(&mut answer),
-                // `{starting, Node}`, from OTP 27 on.
+                // The request is `{starting, Node}`, which OTP 27 and later send.
                 _ => writer::atom(&mut answer, "ok"),
             }
             self.member.send(&from, gen_server::reply(tag, &answer)).await;
@@ -121,7 +125,7 @@ impl Control {
         }
     }
 
-    /// Handles a message of the control process.
+    /// Handles a message from the control process.
     async fn send(&mut self, process: &Process, term: &[u8]) -> Option<()> {
         let mut parts = Reader::new(term);
         parts.tuple().ok()?;
@@ -134,7 +138,7 @@ impl Control {
                 self.calls.push(Box::pin(async move {
                     let outcome = member.call(leader, &node, [&module, &function], &arguments, UNLIMITED).await;
                     if outcome.as_ref().is_err_and(Error::is_noconnection) {
-                        // The end of the node answers all its calls, and says why.
+                        // Never reply here: when the node goes down, all its calls are answered with the reason.
                         return std::future::pending().await;
                     }
                     reply(&seq, outcome)
@@ -161,7 +165,8 @@ impl Control {
         Some(())
     }
 
-    /// Sends a message. Another node may be slow to connect, and must not hold up this one.
+    /// Sends a message. A message to a third node is sent in a separate task, so that a slow connection attempt does
+    /// not delay this peer.
     async fn deliver(&mut self, to: Term, message: Vec<u8>) {
         let node = match &to {
             Term::Pid(to) => Some(&to.node),
@@ -171,7 +176,7 @@ impl Control {
         let send = async move {
             match to {
                 Term::Pid(to) => member.send(&to, message).await,
-                // `{Name, Node}`.
+                // The recipient is a `{Name, Node}` tuple.
                 Term::Tuple(parts) => {
                     if let [Term::Atom(name), Term::Atom(node)] = &parts[..] {
                         member.send_to_name(node, name, message).await;
@@ -188,7 +193,7 @@ impl Control {
     }
 }
 
-/// The reply to a call, as OTP's `peer` has it.
+/// Encodes the reply to a call in the format of OTP's `peer` module.
 fn reply(seq: &[u8], outcome: Result<Outcome, Error>) -> Vec<u8> {
     let mut reply = Vec::new();
     writer::tuple(&mut reply, 4);
@@ -215,7 +220,7 @@ fn reply(seq: &[u8], outcome: Result<Outcome, Error>) -> Vec<u8> {
     reply
 }
 
-/// The value of the flag `-origin` for a process of this node.
+/// Returns the value of the `-origin` flag that identifies the process `pid`.
 pub(super) fn origin(pid: &Pid) -> String {
     use base64::prelude::{BASE64_STANDARD, Engine as _};
     BASE64_STANDARD.encode(Term::Pid(pid.clone()).to_binary())

@@ -1,4 +1,4 @@
-//! Runs texts of Erlang and Elixir in a node.
+//! Evaluates Erlang or Elixir source code in a node.
 
 use std::fmt;
 use std::future::IntoFuture;
@@ -20,9 +20,10 @@ use crate::util::timeouts::CALL;
 
 const EVAL: &str = "eval";
 
-/// A text that runs in a node of Erlang when it is awaited.
+/// Source code that is evaluated in an Erlang node when this value is awaited.
 ///
-/// [`Peer::eval`](crate::Peer::eval) creates it. It waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
+/// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless [`timeout`](Self::timeout)
+/// sets another limit.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Erlang};
@@ -65,10 +66,11 @@ impl<R> Eval<R> {
         self.peer.error(ErrorKind::BadArg, EVAL, format!("the text is not valid: {what}"))
     }
 
-    /// Runs a text of Elixir if the node has it, otherwise of Erlang.
+    /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.
     async fn run(&self) -> Result<Term, Error> {
         if self.peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
-            // `eval_string` returns the value and all variables. The outer call has only one variable.
+            // `eval_string` returns the value together with all variable bindings. Nest two calls, so that the only
+            // binding sent back is `code`.
             let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
             return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
         }
@@ -81,13 +83,14 @@ impl<R> Eval<R> {
             tokens.push(Term::Tuple(vec![dot, line]));
         }
         let body = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
-        // `exprs` returns `{value, Value, Variables}`. Those of `(fun() -> Body end)()` stay in the node.
+        // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so that its variables
+        // are not sent back.
         let none = &Term::List(Vec::new());
         let function = (Atom::new("fun"), 1, (Atom::new("clauses"), [(Atom::new("clause"), 1, none, none, body)]));
         Ok(self.call("erl_eval", "exprs", ([(Atom::new("call"), 1, function, none)], none)).await?.swap_remove(1))
     }
 
-    /// The second item, behind `ok`.
+    /// Returns the second element of a tuple that begins with `ok`, and an error for any other tuple.
     fn valid(&self, mut items: Vec<Term>) -> Result<Term, Error> {
         match &items[..] {
             [Term::Atom(ok), _, ..] if ok == "ok" => Ok(items.swap_remove(1)),

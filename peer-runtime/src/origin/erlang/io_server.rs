@@ -1,4 +1,5 @@
-//! The console of an Erlang node: it asks its origin to print, and to read. See "The Erlang I/O Protocol" of OTP.
+//! The console of an Erlang node. The node sends requests to its origin to print output and to read input. See "The
+//! Erlang I/O Protocol" in the OTP documentation.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,14 +25,14 @@ fn error(reason: &'static str) -> Term {
     Term::Tuple(vec![atom("error"), atom(reason)])
 }
 
-/// Serves a request: two terms that identify it, and the request itself.
+/// Serves an I/O request. `payload` contains two terms that identify the request, followed by the request itself.
 pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
         return peer.console.note("dropped an invalid I/O request of the node");
     };
     let id = [from, reference].concat();
-    // Most requests print a text, and need no task.
+    // Fast path: most requests only print text, which does not need a separate task.
     if let Ok(_printing) = peer.erlang.io.printing.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)
@@ -54,7 +55,7 @@ fn reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
     }
 }
 
-/// The name of a request, and its parameters.
+/// Splits a request into its name and its parameters.
 fn parts(request: &Term) -> Option<(&str, &[Term])> {
     match request {
         Term::Atom(name) => Some((name.as_str(), &[])),
@@ -74,7 +75,7 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
             match call_encoded(peer, &module, &function, arguments, Deadline::after(CALL)).await {
                 CallAnswer::Reply(chars) => term::characters(&chars),
                 CallAnswer::Raised(_) => None,
-                // The node has ended: shows what is known.
+                // The node has exited and cannot format the text, so print the function name and its arguments instead.
                 _ => Term::decode(arguments).ok().map(|arguments| format!("{module}:{function}{arguments}\n")),
             }
         }
@@ -135,13 +136,13 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     }
 }
 
-/// A line with its end.
+/// Removes the first complete line from `text` and returns it, including its line break.
 fn line(text: &mut VecDeque<char>) -> Option<String> {
     let end = text.iter().position(|char| *char == '\n')?;
     Some(text.drain(..=end).collect())
 }
 
-/// Shows the text before an input. Returns false if the test feeds nothing.
+/// Prints the prompt of an input request. Returns `false` if the test does not feed input to the node.
 fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
     if let Some(prompt) = prompt.and_then(Term::characters).filter(|prompt| !prompt.is_empty()) {
         peer.console.print(Source::Console, prompt.as_bytes());
@@ -169,7 +170,7 @@ fn characters(text: &str) -> Term {
     Term::List(text.chars().map(|char| Term::Integer(u32::from(char).into())).collect())
 }
 
-/// Reads until a function of the node says that it has enough.
+/// Reads input until the function `module:name` in the node reports that it has received enough.
 async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term]) -> Term {
     let io = &peer.erlang.io;
     let mut state = Term::List(Vec::new());

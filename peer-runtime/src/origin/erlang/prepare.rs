@@ -1,4 +1,4 @@
-//! What precedes the spawn of an Erlang node, and of a Rust node that joins a cluster.
+//! Preparations before spawning an Erlang node, or a Rust node that joins an Erlang cluster.
 
 use super::{distribution, setup};
 use crate::api::options::{Connection, StartOptions};
@@ -60,7 +60,7 @@ pub(in crate::origin) async fn prepare(
         return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
     }
     let directory = launch_spec.owner.make_dir(&id.name)?;
-    // That of an earlier process stays.
+    // Choose an unused file name, so that the crash dump of an earlier process is not overwritten.
     let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
     let dump = dumps.into_iter().find(|dump| !dump.exists()).unwrap_or_default();
     let origin = match &control {

@@ -14,7 +14,7 @@ use crate::process::launch::erlang::{self as launch, Cluster, Name, Release, Sta
 use crate::term::Atom;
 use crate::util::name;
 
-/// Whether the node has a long name, as far as its options say.
+/// Whether the node uses a long name. `None` if its options do not determine that.
 pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {
     options.longnames.or_else(|| Some(options.host.as_ref()?.contains('.')))
 }
@@ -32,16 +32,17 @@ pub(super) fn name_elsewhere(name: &str, options: &StartOptions) -> Name {
 pub(super) struct Setup<'a> {
     pub(super) name: &'a str,
     pub(super) options: &'a StartOptions,
-    /// For its files.
+    /// The directory in which the node's files are written.
     pub(super) directory: &'a Path,
-    /// The request that the options result in.
+    /// The spawn request derived from the options, before the Erlang-specific additions.
     pub(super) base: &'a SpawnRequest,
-    /// The facts that are known so far.
+    /// The start parameters that have been collected so far.
     pub(super) start: Start,
 }
 
 impl Setup<'_> {
-    /// Adds Elixir or the release. Returns the applications that the boot starts.
+    /// Adds the code of Elixir or of the release to the node. Returns the applications that the release starts during
+    /// boot.
     pub(super) async fn add_code(&mut self, erlang: &Erlang) -> Result<Vec<Atom>, String> {
         if self.base.program == Path::new("erl") {
             self.start.erl = tools::erl_behind_shim(self.options).await?;
@@ -64,7 +65,8 @@ impl Setup<'_> {
         let given = launch::given_flags(&self.base.args, &self.options.env);
         let vm_args = release.vm_args(script_flags, &given, &env)?;
         self.start.release.vm_args = Some(self.write("peer_vm.args", vm_args.as_bytes())?);
-        // A copy, since Elixir may write the result of `config/runtime.exs` into it.
+        // Give the node a copy of `sys.config`, because Elixir may write the result of `config/runtime.exs` into that
+        // file.
         self.start.release.config = release.config(&env)?.map(|text| self.write("sys.config", &text)).transpose()?;
         let erl = if self.options.exec.is_some() { "erl".as_ref() } else { &*program };
         let is_included = release.erl.as_deref() == Some(erl);
@@ -73,7 +75,8 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// Runs the `env.sh` of a release, and keeps its variables. Returns the flags that it sets.
+    /// Runs the `env.sh` of a release, and records the variables that the script exports. Returns the `erl` flags that
+    /// the script sets.
     async fn source(&mut self, script: &Path) -> Result<Vec<Flag>, String> {
         let mut script_flags = Vec::new();
         for (name, value) in tools::exported(script, &self.start.request(self.base)).await? {
@@ -86,7 +89,7 @@ impl Setup<'_> {
                 self.start.release.exported.push((name, value));
             }
         }
-        // The script `elixir` reads this one, and `erl` does not.
+        // Only the `elixir` script reads this variable. `erl` does not, so convert its value to flags.
         const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
         if let Some(value) = variable(&self.start.request(self.base).env, ELIXIR) {
             script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
@@ -110,7 +113,7 @@ impl Setup<'_> {
             Some(IpAddr::V4(ip)) => Some(self.write("peer_interface.config", launch::interface_config(ip).as_bytes())?),
             _ => None,
         };
-        // Other users can read a command line.
+        // Pass the cookie in a file, because other users can read a command line.
         self.write(".erlang.cookie", member.cookie().as_bytes())?;
         let home = variable(&self.options.env, "HOME").filter(|_| self.has_variable("HOME"));
         let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
@@ -119,7 +122,7 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// Refuses settings of the user that would keep the node out of its cluster.
+    /// Rejects user settings that would prevent the node from joining its cluster.
     fn check_cluster(&self, member: &Member) -> Result<(), String> {
         let env = &self.options.env;
         if self.has_variable("ERL_EPMD_PORT")
@@ -139,7 +142,8 @@ impl Setup<'_> {
         Ok(())
     }
 
-    /// Where the node listens. `None` if the cluster listens on all interfaces, and the node has no host of its own.
+    /// Returns the address on which the node listens. Returns `None` if the cluster listens on all interfaces and the
+    /// node has no `host` option.
     async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, String> {
         let address = distribution::address(host).await;
         if self.options.host.is_none() {
@@ -160,7 +164,7 @@ impl Setup<'_> {
         self.options.env.iter().any(|(given, _)| given == name)
     }
 
-    /// Writes a file of the node, and returns its path.
+    /// Writes a file into the node's directory, and returns its path.
     fn write(&self, name: &str, content: &[u8]) -> Result<PathBuf, String> {
         let path = self.directory.join(name);
         write_private(&path, content).map(|()| path)
@@ -172,7 +176,7 @@ fn write_private(path: &Path, content: &[u8]) -> Result<(), String> {
     let write = || {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            // It is there after a restart.
+            // After a restart, the file already existed and has now been removed.
             _ => {}
         }
         std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(content)

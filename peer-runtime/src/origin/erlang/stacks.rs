@@ -1,4 +1,5 @@
-//! Where the calls of an Erlang node hang: the stack of each call's process, and of the processes that it waits for.
+//! Finds where the calls of an Erlang node are blocked, from the stack of each call's process and the stacks of the
+//! processes that it waits for.
 
 use std::collections::VecDeque;
 
@@ -11,8 +12,8 @@ use crate::term::{Atom, Charlist, Pid, Term};
 use crate::util::threads;
 use crate::util::timeouts::{ANSWER, Deadline};
 
-/// Finds the processes of the other calls, oldest first. The same process monitors them as this call; over distribution,
-/// they have the same group leader instead.
+/// Erlang code that lists the processes of all other calls, oldest first. It recognises such a process by having the
+/// same monitoring process as this call or, over distribution, the same group leader.
 const CALLS: &str = "
     Kind = fun(P) ->
         case process_info(P, [initial_call, group_leader, monitored_by]) of
@@ -24,12 +25,12 @@ const CALLS: &str = "
     [Own | _] = Kind(self()),
     lists:sort([P || P <- processes(), P =/= self(), lists:member(Own, Kind(P))]).";
 
-/// The most calls that are described, and the most processes for each.
+/// Maximum number of calls to describe, and of processes to describe for each call.
 const SHOWN: usize = 8;
-/// The most monitors of one process that are inspected.
+/// Maximum number of monitors to inspect for one process.
 const INSPECTED: usize = 200;
 
-/// Modules that only carry a call, or wait for its answer.
+/// Modules that only forward a call or wait for its answer, as opposed to user code.
 const PLUMBING: [&str; 15] = [
     "gen",
     "gen_server",
@@ -48,10 +49,10 @@ const PLUMBING: [&str; 15] = [
     "Elixir.Process",
 ];
 
-/// What `process_info/2` says.
+/// The result of `process_info/2`.
 #[derive(Deserialize)]
 struct Info {
-    /// Empty without a name.
+    /// Empty if the process has no registered name.
     registered_name: String,
     current_stacktrace: Vec<Frame>,
     monitors: Vec<(Atom, Term)>,
@@ -79,7 +80,7 @@ impl Frame {
 }
 
 impl Info {
-    /// Whether it waits for the answer of a process, which it then monitors.
+    /// Whether the process is waiting for a reply from another process, which it monitors during the wait.
     fn is_calling(&self) -> bool {
         self.current_stacktrace.first().is_some_and(|Frame(module, function, ..)| match module.as_str() {
             "gen" => function == "do_call",
@@ -89,7 +90,7 @@ impl Info {
         })
     }
 
-    /// The innermost frame of the user's code, and below it all frames.
+    /// Formats the innermost frame of user code, followed by all frames of the stack.
     fn stack(&self) -> String {
         let frames = &self.current_stacktrace;
         let own = frames.iter().find(|frame| !PLUMBING.contains(&frame.0.as_str())).or(frames.first());
@@ -98,7 +99,8 @@ impl Info {
     }
 }
 
-/// The name of each call in flight, and where it waits. Empty if the node does not answer.
+/// Returns the name of each call in flight, and where the call is waiting. The result is empty if the node does not
+/// answer.
 pub(in crate::origin) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
@@ -127,7 +129,7 @@ impl Inspector<'_> {
         let (_, pids, _): (Atom, Vec<Pid>, Term) =
             self.ask("erl_eval", "exprs", (code, Term::List(Vec::new()))).await?;
         let mut calls = self.peer.link.calls.in_flight();
-        // Only their order says which process runs which call.
+        // Processes can be matched to calls only by their order, so the two counts must be equal.
         if calls.len() != pids.len() {
             return None;
         }
@@ -144,7 +146,7 @@ impl Inspector<'_> {
         self.ask_on(&pid.node, "process_info", vec![Term::Pid(pid.clone()), Term::List(items.into())]).await
     }
 
-    /// The process of a monitor: a pid, or `{Name, Node}`.
+    /// Resolves the target of a monitor, which is a pid or `{Name, Node}`, to a pid.
     async fn monitored(&self, item: &Term) -> Option<Pid> {
         match item.get::<(Term, Atom)>() {
             Ok((name, node)) => self.ask_on(&node, "whereis", vec![name]).await,
@@ -152,7 +154,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// At most `count` of the processes that one monitors. Those that wait for an answer themselves come first.
+    /// Returns at most `count` of the processes that `waiter` monitors. Processes that are themselves waiting for a
+    /// reply come first.
     async fn most_suspect(&self, waiter: &Info, count: usize) -> Vec<(Pid, Option<Info>)> {
         let mut others = Vec::new();
         for (_, item) in waiter.monitors.iter().take(INSPECTED) {
@@ -166,7 +169,7 @@ impl Inspector<'_> {
         others
     }
 
-    /// Describes the process of a call, and follows its monitors.
+    /// Describes the process that runs a call, and then the processes that it monitors, transitively.
     async fn chain(&self, first: Pid) -> Option<String> {
         let info = self.info(&first).await?;
         let mut text = info.stack();

@@ -14,13 +14,14 @@ use crate::protocol::link::reader::Reader;
 use crate::util::io_thread;
 use crate::util::timeouts::{self, Deadline};
 
-/// A command before the start of an Erlang node: a shim that names its installation, or the `env.sh` of a release.
+/// Time limit for a helper command that runs before an Erlang node starts: a shim that is asked for its installation,
+/// or the `env.sh` of a release.
 const ERLANG_TOOL: Duration = Duration::from_secs(30);
 
-/// The most bytes that are kept of each output.
+/// Maximum number of bytes to keep from each output stream of a helper command.
 const KEPT: usize = 4 << 20;
 
-/// The file of a program: in the `PATH` of the node, or else in that of this process.
+/// Searches for a program in the node's `PATH`, and then in the origin's `PATH`.
 fn find(program: &Path, options: &StartOptions) -> Option<PathBuf> {
     let paths = [variable(&options.env, "PATH"), std::env::var_os("PATH")];
     paths
@@ -31,12 +32,13 @@ fn find(program: &Path, options: &StartOptions) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// The installation that contains a program.
+/// Returns the root directory of the installation that contains `program`.
 pub(super) fn root(program: &Path, options: &StartOptions) -> Option<PathBuf> {
     Some(find(program, options)?.canonicalize().ok()?.ancestors().nth(2)?.to_owned())
 }
 
-/// The `erl` behind the shim in `PATH`, if that is one. A shim needs the home and the directory of the user.
+/// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node cannot run the shim
+/// itself, because a shim needs the user's home directory and working directory.
 pub(super) async fn erl_behind_shim(options: &StartOptions) -> Result<Option<PathBuf>, String> {
     let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else { return Ok(None) };
     let print = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
@@ -44,7 +46,7 @@ pub(super) async fn erl_behind_shim(options: &StartOptions) -> Result<Option<Pat
     Ok(Some(root.join("bin/erl")))
 }
 
-/// The directories with the modules of the `elixir` in `PATH`. None if there is no such program.
+/// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no `elixir`.
 pub(super) async fn elixir_libraries(options: &StartOptions) -> Result<Vec<PathBuf>, String> {
     let Some(elixir) = find("elixir".as_ref(), options) else { return Ok(Vec::new()) };
     let home = match root(&elixir, options).map(|root| root.join("lib")) {
@@ -55,16 +57,17 @@ pub(super) async fn elixir_libraries(options: &StartOptions) -> Result<Vec<PathB
     Ok(libraries.flatten().map(|entry| entry.path().join("ebin")).filter(|library| library.is_dir()).collect())
 }
 
-/// The last line that a command prints.
+/// Runs a command, and returns the last line of its output as a path.
 async fn ask_path(command: Exec, options: &StartOptions) -> Result<PathBuf, String> {
     let mut request = launch::beside(&command, options);
-    // A version manager looks for the project of the user.
+    // Do not run in the peer's own directory, because a version manager finds the user's project from the working
+    // directory.
     request.current_dir.take_if(|_| options.own_dir);
     let printed = run(request, &command.program).await?;
     Ok(OsStr::from_bytes(printed.rsplit(|byte| *byte == b'\n').next().unwrap_or_default()).into())
 }
 
-/// The variables that a shell script changes in the environment of `node`.
+/// Runs a shell script in the environment of `node`, and returns the variables that the script changes.
 pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(String, OsString)>, String> {
     const SOURCE: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
     let args = vec!["-ec".into(), SOURCE.into(), script.into(), "start".into()];
@@ -77,7 +80,7 @@ pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(
     Ok(printed.split(|byte| *byte == 0).filter_map(changed).collect())
 }
 
-/// The standard output of a command. Errors call it `name`.
+/// Runs a command and returns its standard output. Error messages refer to the command as `name`.
 async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, String> {
     let failed = |why: String| format!("`{}` failed: {why}", name.display());
     let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
@@ -85,7 +88,7 @@ async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, String> {
     drop(stdin);
     let ended = async {
         let reason = process.ended().await;
-        // Its children would keep the pipes open.
+        // Kill any remaining child processes, which would keep the pipes open.
         process.kill();
         reason
     };

@@ -1,4 +1,4 @@
-//! Distribution as the control connection of a Rust node.
+//! Uses Erlang distribution as the control connection of a Rust node.
 
 use std::future::pending;
 use std::io;
@@ -17,7 +17,8 @@ use crate::term::Term;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, LAST_WORDS};
 
-/// Carries the frames of a node, whose first message is its pid. The task ends when all frames are handled.
+/// Spawns a task that forwards the frames of a node over distribution. The node's first message is its pid. The task
+/// finishes when all frames are handled.
 pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
     let (member, mut process) = context.peer.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
@@ -25,7 +26,7 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
         rustix::io::ioctl_fionbio(fd, true)?;
     }
     context.peer.link.outbox.open(output)?;
-    // The last frames may be on their way when the node has ended, so the reader ends with the tunnel.
+    // The last frames may still be in transit when the node exits, so the reader stops only when the tunnel closes.
     let (open, closed) = watch::channel(false);
     let mut ending = std::mem::replace(&mut context.ending, closed);
     let stream = Stream::text(context.peer.link.frame_limit);
@@ -43,12 +44,12 @@ pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<
         let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else { return };
         process.watch_connected(&node.node, Item::Pid(node.clone()));
         let mut exited = ending.clone();
-        // Each error ends the connection, and the control process reports that.
+        // Any error closes the connection, which the control process then reports.
         let receive = async {
             match tunnel::receive(&received, &mut process).await {
-                // The node waits for this before it exits.
+                // The node waits for `process` to be dropped before it exits.
                 Ok(()) => drop(process),
-                // The node is down, and its exit status says why.
+                // The node is down. No note is needed, because its exit status gives the reason.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => return,
                 Err(error) => return broke(error),
             }
