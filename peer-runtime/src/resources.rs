@@ -11,7 +11,7 @@ use priv_dir::PrivDir;
 pub(crate) use priv_dir::remove;
 pub(crate) use priv_dir_name::{base, shortened};
 
-/// The directory and the ports of one scope, made at their first use.
+/// The directory and the ports of one scope. Each is allocated on first use.
 #[derive(Debug)]
 pub(crate) struct Resources {
     pub(crate) priv_dir: PrivDir,
@@ -19,7 +19,7 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// The resources of the test or the group `owner`, or of this program.
+    /// Creates the resources for the test or group named `owner`, or for the whole program if `owner` is `None`.
     pub(crate) fn new(owner: Option<&str>) -> Self {
         Self { priv_dir: PrivDir::new(owner), ports: Ports::default() }
     }

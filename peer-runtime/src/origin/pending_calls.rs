@@ -15,10 +15,10 @@ use crate::protocol::wire::message::Refusal;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{self, Deadline};
 
-/// Between two calls that the timeline of a failed test shows.
+/// Minimum interval between the starts of two calls that are recorded for the timeline of a failed test.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);
 
-/// Stands for the function in a question of the origin itself, which reports do not show.
+/// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
 pub(super) const QUESTION: &str = "";
 
 pub(super) enum CallAnswer {
@@ -30,12 +30,13 @@ pub(super) enum CallAnswer {
     Down(Reason),
 }
 
-/// The calls in flight, from the first poll to the reply or the end of the node. Calls without a caller count, too.
+/// The calls in flight, each from its first poll until its reply or the node's exit. This includes calls whose caller
+/// has stopped waiting.
 #[derive(Default)]
 pub(super) struct PendingCalls {
     next: AtomicU64,
     table: Mutex<CallTable>,
-    /// Notified when a call has an earlier deadline than the one that `expire` waits for.
+    /// Notified when a new call has an earlier deadline than the deadline that `expire` is currently waiting for.
     earlier: Notify,
     /// The last error that a function has returned.
     last_err: Mutex<Option<ReceivedError>>,
@@ -46,14 +47,15 @@ struct CallTable {
     pending: BTreeMap<u64, PendingCall>,
     closed: Option<Reason>,
     armed: Option<Instant>,
-    /// When the last call began that the history has.
+    /// The start time of the last call that was recorded in the history.
     kept: Option<Instant>,
 }
 
 struct PendingCall {
     function: Arc<str>,
     since: Instant,
-    /// The deadline and the caller. `None` after a time-out or a drop of the call, which still runs in the node.
+    /// The deadline, and the channel to the caller. `None` if the call has timed out or was dropped, although it still
+    /// runs in the node.
     caller: Option<(Deadline, oneshot::Sender<CallAnswer>)>,
 }
 
@@ -62,10 +64,10 @@ impl PendingCall {
         self.caller.as_ref().and_then(|(deadline, _)| deadline.instant())
     }
 
-    /// Returns its function, and when it began.
+    /// Sends `answer` to the caller. Returns the function name and the start time of the call.
     fn answer(self, answer: CallAnswer) -> (Arc<str>, Instant) {
         if let Some((_, caller)) = self.caller {
-            // Fails if the call was dropped.
+            // The send fails if the `Call` future was dropped.
             let _ = caller.send(answer);
         }
         (self.function, self.since)
@@ -84,7 +86,8 @@ impl PendingCalls {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The calls in flight: those with a caller first, and the longest first among each.
+    /// Returns the calls in flight. Calls whose caller is still waiting come first, and each group is sorted by longest
+    /// running time.
     pub(super) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
         let in_flight = |PendingCall { function, since, caller }: &PendingCall| CallInFlight {
@@ -102,7 +105,7 @@ impl PendingCalls {
         let (caller, receiver) = oneshot::channel();
         let mut table = self.table.lock();
         if let Some(reason) = &table.closed {
-            // Cannot fail: the receiver is here.
+            // The send cannot fail, because `receiver` is still alive.
             let _ = caller.send(CallAnswer::Down(reason.clone()));
             return receiver;
         }
@@ -118,19 +121,20 @@ impl PendingCalls {
         receiver
     }
 
-    /// Whether the origin itself has made this call.
+    /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
     pub(super) fn is_question(&self, seq: u64) -> bool {
         self.table.lock().pending.get(&seq).is_none_or(|call| &*call.function == QUESTION)
     }
 
     pub(super) fn give_up(&self, seq: u64) {
         let caller = self.table.lock().pending.get_mut(&seq).and_then(|pending| pending.caller.take());
-        // Without the lock, since the drop may run code of the user.
+        // Drop the sender after releasing the lock, because the drop may run user code.
         drop(caller);
     }
 
-    /// Ends call `seq`; a late answer is dropped. Returns its function, and when it began, unless another call had just
-    /// begun: the history would make many short calls slower.
+    /// Completes the call `seq`, and discards the answer if it is too late. Returns the function name and start time to
+    /// record in the history. Returns `None` if another recorded call began just before this one, because recording
+    /// many short calls would slow them down.
     pub(super) fn answer(&self, seq: u64, answer: CallAnswer) -> Option<(Arc<str>, Instant)> {
         let (pending, is_kept) = {
             let mut table = self.table.lock();
@@ -145,7 +149,8 @@ impl PendingCalls {
         is_kept.then_some(call)
     }
 
-    /// Ends all calls, and every later one, for `reason`. Returns the function of each, and when it began.
+    /// Fails all pending calls, and every later call, with `reason`. Returns the function name and the start time of
+    /// each pending call.
     pub(super) fn close(&self, reason: &Reason) -> Vec<(Arc<str>, Instant)> {
         let mut table = self.table.lock();
         table.closed.get_or_insert_with(|| reason.clone());
@@ -177,7 +182,7 @@ impl PendingCalls {
             table.armed = table.pending.values().filter_map(PendingCall::until).min();
             drop(table);
             for (_, caller) in late {
-                // Fails if the call was dropped.
+                // The send fails if the `Call` future was dropped.
                 let _ = caller.send(CallAnswer::TimedOut);
             }
         }

@@ -1,4 +1,4 @@
-//! Explains the end of a peer beyond its exit status.
+//! Finds out why a peer exited, in more detail than its exit status gives.
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
@@ -15,11 +15,12 @@ const CLOSED: &str = "the process ran on; a server that closes descriptors that 
 const UNHANDLED: &str =
     "no crash handler ran, as after a stack overflow in a thread of a C library; PEER_TRACE=1 shows the line";
 
-/// Finds out what can be known about a peer that is gone. `is_watched` says that it would have announced a crash.
+/// Determines why a peer that is gone has exited, and records the result in its crash site. `is_watched` is true if the
+/// peer would have announced a crash.
 pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
     site.wait().await;
-    // The exit status of a tool is a result, and not worth reading debug information.
+    // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
     let is_result = kind == PeerKind::Tool && matches!(exit, Reason::Exited(_));
     let is_overdue = ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some());
     if site.is_known() || is_result || is_overdue || ending.cause() == Cause::Requested {
@@ -35,9 +36,10 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
     }
 }
 
-/// Records where a server is whose boot has timed out. Call it before the server is killed.
+/// Records where the main thread of a server is stuck after its boot has timed out. Call this before the server is
+/// killed.
 pub(super) async fn find_hang(peer: &Incarnation) {
-    // Other processes have no source lines of the user, or cannot be sampled.
+    // A process that is not traced either runs none of the user's source code, or cannot be sampled.
     if !peer.process.is_traced() {
         return;
     }

@@ -50,13 +50,14 @@ pub(super) struct Readiness {
 #[derive(Debug, Default)]
 struct Found {
     last: Option<String>,
-    /// Why it can never become ready, and what to change.
+    /// Why the program can never become ready, and a hint on what to change.
     problem: Option<(String, &'static str)>,
     has_printed: bool,
 }
 
 impl Readiness {
-    /// Checks what must be known before `request` is spawned. Returns `None` for a node without `ready`.
+    /// Runs the checks that must happen before `request` is spawned. Returns `None` for a node without the option
+    /// `ready`.
     pub(super) async fn before(
         launch_spec: &LaunchSpec,
         host: Option<&Arc<HostConnection>>,
@@ -111,7 +112,7 @@ impl Readiness {
         Ok(())
     }
 
-    /// Relays the console, and searches it for the text that makes the program ready.
+    /// Relays the console output, and searches it for the text that signals that the program is ready.
     async fn relay(self: Arc<Self>, context: ConnectionContext, source: Source, reader: Reader) {
         let mut search = match &self.attempts.condition {
             ReadyCondition::Line(text) => Some(Search::new(text)),
@@ -127,13 +128,15 @@ impl Readiness {
             }
         };
         connection::relay_console(Arc::clone(&context.peer), source, reader, context.ending.clone(), seen).await;
-        // Not if the origin has ended the program, which closes the console, too.
+        // Report the closed output only if the origin is not terminating the program, because termination closes the
+        // console too.
         if search.is_some() && !context.peer.process.is_to_end() {
             self.found.lock().last = Some("it has closed its output".to_owned());
         }
     }
 
-    /// Checks repeatedly until the program is ready or has ended, since no event reports it.
+    /// Polls the condition until the program is ready or has exited. Polling is needed because no event reports this
+    /// condition.
     async fn watch(self: Arc<Self>, context: ConnectionContext) {
         let (mut ending, begun) = (context.ending.clone(), Instant::now());
         let mut ended = pin!(io_thread::is_set(&mut ending));

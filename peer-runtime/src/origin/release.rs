@@ -1,5 +1,5 @@
-//! Builds the program of a peer from another release of its source: a tag, a branch or a commit. Each commit is built
-//! once.
+//! Builds a peer's program from another release of its source code: a tag, a branch or a commit. Each commit is built
+//! only once.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,13 +17,13 @@ use crate::util::name;
 
 const BUILD: &str = include_str!("release/build.sh");
 
-/// The release that is the program as it is.
+/// The value of the option `release` that selects the current program, without building another one.
 const SELF: &str = "self";
 
-/// How many lines of a failed build an error has.
+/// Number of output lines that the error of a failed build includes.
 const LINES: usize = 40;
 
-/// Replaces the program of the option `exec` by that of the option `release`, if there is one.
+/// If the option `release` is set, builds that release and replaces the program in the option `exec` with the result.
 pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
     let (Some(release), Some(exec)) = (options.release.clone(), options.exec.clone()) else { return Ok(()) };
     if release == SELF {
@@ -41,7 +41,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
         arg0: None,
         args: args.to_vec(),
         env: Vec::new(),
-        // Cargo sets it for tests.
+        // Cargo sets this variable when it runs tests.
         current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
         output: Output::Separate,
         intercept: None,
@@ -61,7 +61,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
     }
 }
 
-/// Returns the path that the script prints, or what it says if it fails.
+/// Runs the build script, and returns the path that the script prints. On failure, returns the script's error output.
 async fn run(request: SpawnRequest) -> Result<PathBuf, String> {
     let spawned = client::spawn(request, None).await.map_err(|error| error.to_string())?;
     let Spawned { process, frames: Some(printed), console: Some(errors), .. } = spawned else {

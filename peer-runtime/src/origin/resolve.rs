@@ -1,4 +1,5 @@
-//! Checks the options of a user, and derives from them how a peer starts. It touches no peer that runs.
+//! Validates the user's options, and derives the launch specification of a peer from them. This module never affects a
+//! running peer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,10 +17,10 @@ use crate::disk::Device;
 use crate::process::launch;
 use crate::util::name;
 
-/// How many exits of one peer wait for a listener that is busy.
+/// How many exit events of one peer are buffered for a slow subscriber.
 const EXITS: usize = 8;
 
-/// For the first start of a peer. `options` are the `given` ones with its endpoint.
+/// Builds the launch specification for the first start of a peer. `options` is `given` plus the peer's endpoint.
 pub(super) async fn first(
     mut given: StartOptions,
     mut options: StartOptions,
@@ -31,10 +32,10 @@ pub(super) async fn first(
     launch::place(&mut options)?;
     let (name, mut options) = checked(options, linked).await?;
     options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
-    // It is absolute now, and so stays the same if the origin changes its directory.
+    // Store the absolute path, so that it stays the same if the origin changes its working directory.
     given.current_dir.clone_from(&options.current_dir);
     let location = Location::of(&options);
-    // The label belongs to this peer, not to another one that starts with a clone of its options.
+    // Remove the label, so that another peer started with a clone of these options does not inherit it.
     given.label = None;
     let id = owner.names().of(&name, location.as_ref(), options.label.take());
     if let Some(label) = &id.label {
@@ -55,7 +56,8 @@ pub(super) async fn first(
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
-        // If it is unknown, a restart uses the current directory.
+        // If the origin's working directory is unknown now, a restart uses the working directory at the time of the
+        // restart.
         directory: std::env::current_dir().ok().map(Into::into),
         owner,
         linked,
@@ -65,7 +67,7 @@ pub(super) async fn first(
     })
 }
 
-/// For a restart of the peer of `old` with other options.
+/// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
 pub(super) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
     let given = changed_options::inherit(given, old)?;
     let StartOptions { name, on, network, serial, current_dir, .. } = StartOptions::clone(&old.options);
@@ -88,8 +90,8 @@ pub(super) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<Lau
     })
 }
 
-/// Refuses invalid options. Returns the name, and the options with that name, absolute paths, and the program of
-/// their release.
+/// Rejects invalid options. Returns the peer's name and the completed options, which contain that name, absolute paths,
+/// and the program built for the option `release`.
 async fn checked(options: StartOptions, linked: bool) -> Result<(String, StartOptions), Error> {
     options.verify()?;
     if let Some(crashes) = options.crashes.filter(|_| !linked) {

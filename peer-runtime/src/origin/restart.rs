@@ -17,18 +17,20 @@ use crate::util::io_thread;
 const RESTART: &str = "restart";
 
 impl Peer {
-    /// Restarts the peer with the same name, options and directory. If it still runs, it is stopped as its option
-    /// `shutdown` says. Then another process starts, and every clone of this handle refers to that process. OTP has no
-    /// such function.
+    /// Restarts the peer with the same name, options and directory. If the peer is still running, it is first stopped
+    /// as specified by its option `shutdown`. Then a new process starts, and every clone of this handle refers to the
+    /// new process. OTP has no such function.
     ///
-    /// `wait_boot` applies again, and a [`WaitBoot::Notify`](crate::WaitBoot::Notify) notifies of this boot, too. Calls
-    /// in flight and waits for [`gone`](Self::gone) end with the old process, and so do addresses of its mailboxes.
-    /// Messages to mailboxes by name reach the new process. If the future is dropped, the restart continues.
+    /// `wait_boot` applies again, so a [`WaitBoot::Notify`](crate::WaitBoot::Notify) also reports this boot. Calls in
+    /// flight and waits for [`gone`](Self::gone) finish when the old process exits, and the old process's mailbox
+    /// addresses become invalid. Messages that address a mailbox by name reach the new process. If the future is
+    /// dropped, the restart continues.
     ///
     /// # Errors
-    /// The same as [`start`](crate::start): the peer is then down, and can be restarted. `is_noproc` if another restart
-    /// of it is in progress; `is_noscope` if it was linked to a scope that has ended, and then the peer does not change; `is_returned` if
-    /// the `each` function of the test failed.
+    /// The same errors as [`start`](crate::start), after which the peer is down and can be restarted again. In
+    /// addition: `is_noproc` if another restart of the peer is in progress; `is_noscope` if the peer was linked to a
+    /// scope that has ended, in which case the peer is left unchanged; `is_returned` if the test's `each` function
+    /// failed.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -47,25 +49,26 @@ impl Peer {
         restart(self.clone(), None)
     }
 
-    /// Restarts the peer as [`restart`](Self::restart) does, with other options: another program for a rolling upgrade,
-    /// or other arguments, variables or `ready`. OTP has no such function.
+    /// Like [`restart`](Self::restart), but with different options: for example another program for a rolling upgrade,
+    /// or different arguments, environment variables or `ready`. OTP has no such function.
     ///
-    /// `options` replace the old ones, also for later restarts and in [`options`](Self::options). To change only some,
-    /// pass a changed clone of those; [`edit_args`](StartOptions::edit_args) removes an argument. The old process stops
-    /// as its own `shutdown` says.
+    /// `options` replace the old options, both for later restarts and in [`options`](Self::options). To change only
+    /// some options, pass a modified clone of the old ones; [`edit_args`](StartOptions::edit_args) can remove an
+    /// argument. The old process is stopped according to the old `shutdown` option.
     ///
-    /// The peer keeps its name, address, ports, directory and disk. So these options stay if they are left out, and
-    /// cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`, `disk`, `fillable`,
-    /// the variable `PEER_IP`, and the host behind a prefix such as `ssh`. `ports` can add names. The program and `ready`
-    /// also stay if they are left out, but can be changed.
+    /// The peer keeps its name, address, ports, directory and disk. The following options therefore keep their values
+    /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
+    /// `disk`, `fillable`, the variable `PEER_IP`, and the host that a prefix such as `ssh` connects to. `ports` can
+    /// add new port names. The program and `ready` also keep their values if omitted, but they can be changed.
     ///
-    /// [`files`](StartOptions::files) adds only new files. It overwrites none, and brings back none that the peer has
-    /// deleted.
+    /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
+    /// files that the peer has deleted.
     ///
     /// # Errors
-    /// `is_bad_option` for an option that is invalid or cannot be changed; the peer then runs on, with its old options.
-    /// Otherwise the same as `restart`. If the new process does not start, the peer is down and has the new options. That
-    /// includes the `is_bad_option` of a `ready` that another server satisfies.
+    /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running with its old options.
+    /// Other errors are the same as for `restart`. If the new process fails to start, the peer is down and has the new
+    /// options. This also applies to the `is_bad_option` error that occurs when another server already satisfies
+    /// `ready`.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -85,7 +88,7 @@ impl Peer {
         restart(self.clone(), Some(Box::new(options.into())))
     }
 
-    /// Sets what runs after each restart. Only the first call has an effect.
+    /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
     pub(crate) fn after_restart(&self, prepare: AfterRestart) {
         let _ = self.handle.after_restart.set(prepare);
     }
@@ -98,28 +101,28 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
     };
     let (handle, old) = (Arc::clone(&peer.handle), peer.current());
     let changed = match options {
-        // Not on the I/O thread, since `post_process_args` is code of the user.
+        // This must not run on the I/O thread, because `post_process_args` is user code.
         Some(options) => {
             let changed = Box::pin(resolve::changed(*options, handle.launch_spec())).await;
             Some(changed.map_err(|error| error.on(peer.node()))?)
         }
         None => None,
     };
-    // On the I/O thread, so that the restart continues if this future is dropped.
+    // Run on the I/O thread, so that the restart continues if this future is dropped.
     let restarted = io_thread::run(async move {
         let restarted = replace_process(&peer, changed).await;
         drop(restarting);
         restarted
     });
     restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
-        // The error of a boot is about the new process. It says nothing about the end of the old one.
+        // A boot error concerns the new process, so it must not count as an observation of the old process's exit.
         let current = handle.current();
         if !Arc::ptr_eq(&current, &old) {
             current.observe(Observation::Error);
         }
     })?;
     let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
-    // Not on the I/O thread, since it may need the runtime of the test.
+    // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
     prepare().await.map_err(|problem| {
         let what = format!("the node started, but its `each` function failed: {problem}");
         handle.current().error(ErrorKind::Returned, RESTART, what)
@@ -128,12 +131,13 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
 
 async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(), Error> {
     let handle = &peer.handle;
-    // The end of the scope waits for this as for a start, and then finds the new process.
+    // Mark a start as in progress, so that an ending scope waits for the restart and then stops the new process.
     let starting = handle.launch_spec().owner.starting();
-    // Before anything ends, and again after each wait, since the scope may have ended.
+    // Check that the scope is still alive before stopping anything. The check is repeated after each wait, because the
+    // scope may end at any time.
     handle.adopt()?;
     let old = peer.current();
-    // Fails if it is stopping or down.
+    // The request fails if the peer is already stopping or down.
     let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
     old.life.wait_gone().await;
     let before = old.identity.os_pid();
@@ -148,7 +152,7 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     handle.replace(current);
     if let Err(error) = handle.adopt() {
         let current = peer.current();
-        // Fails if the end of the scope has already ended it.
+        // The request fails if the ending scope has already stopped the new process.
         let _ = current.life.request_stop(Request::Abandon(Reason::ScopeEnded));
         current.life.wait_gone().await;
         return Err(error);

@@ -8,7 +8,7 @@ use crate::diag::location::Location;
 use crate::diag::panic;
 use crate::protocol::registry;
 
-/// The largest encoded error that is kept, in bytes.
+/// Maximum size in bytes of an encoded error that is kept.
 const KEPT: usize = 16 << 10;
 
 /// Converts an encoded result to MessagePack.
@@ -18,23 +18,25 @@ pub(super) type ToMessagePack = fn(&[u8]) -> Option<Vec<u8>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReturnedError {
     pub(crate) function: Arc<str>,
-    /// When the caller received it.
+    /// When the caller received the error.
     pub(crate) at: Instant,
-    /// The error in one line. For the function's own type of error: the names of its variants, and its strings.
+    /// The error as one line of text. For a user-defined error type, the text consists of the variant names and the
+    /// strings in the value.
     pub(crate) text: String,
-    /// The `?` in the function, if that returns [`peer::Result`](crate::Result).
+    /// The source location of the `?` that returned the error, if the function returns [`peer::Result`](crate::Result).
     pub(crate) location: Option<Location>,
     value: ErrorValue,
 }
 
 impl ReturnedError {
-    /// Whether the text of a failure shows this error. Several nodes may have returned an equal one.
+    /// Whether the failure message `failure` contains this error. A match is not unique, because several nodes may have
+    /// returned an equal error.
     pub(crate) fn is_in(&self, failure: &str) -> bool {
         self.value.is_in(failure)
     }
 }
 
-/// Such an error as it has arrived. Only the report of a failure decodes it.
+/// An error from a remote function, still encoded as it was received. It is decoded only for a failure report.
 #[derive(Clone)]
 pub(super) struct ReceivedError {
     pub(super) function: Arc<str>,
@@ -44,9 +46,9 @@ pub(super) struct ReceivedError {
 
 #[derive(Clone)]
 enum Content {
-    /// The text with which the node has refused the call, which then fails.
+    /// The error text with which the node refused the call. The call itself fails in this case.
     Refusal(Arc<str>),
-    /// The result of a call that succeeds. `None` if it is too large.
+    /// The encoded `Err` value of a call that itself succeeded. `None` if the value is too large to keep.
     Result(Option<Arc<[u8]>>, ToMessagePack),
 }
 
@@ -60,7 +62,8 @@ impl ReceivedError {
         Self { function: Arc::clone(function), at: Instant::now(), content }
     }
 
-    /// Whether the caller has received it as the result of a call, which does not name the node.
+    /// Whether the caller received the error as the function's return value. Such a value does not name the node that
+    /// it came from.
     pub(super) fn is_result(&self) -> bool {
         matches!(self.content, Content::Result(..))
     }

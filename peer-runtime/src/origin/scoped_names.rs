@@ -1,4 +1,5 @@
-//! The names of peers within their scope: in the console, in reports, at barriers, and as directories.
+//! Gives each peer a name that is unique within its scope. That name is used in the console, in reports, at barriers,
+//! and for the peer's directory.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,15 +8,15 @@ use super::location::Location;
 use crate::diag::node_id::NodeId;
 use crate::util::mutex::Mutex;
 
-/// For each name, the locations of the peers that have had it, with their identities.
+/// Maps each peer name to the location and identity of every peer that has used the name.
 #[derive(Default)]
 pub(crate) struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
 
 type Located = (Option<Location>, NodeId);
 
 impl ScopedNames {
-    /// The identity of a peer. Its name is `name`, unless a peer on another host has had this name first: then it is
-    /// `name@host`. A later peer with the same name and location gets the same identity, and so the same directory.
+    /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on another host used `name`
+    /// first. A later peer with the same name and location gets the same identity, and therefore the same directory.
     pub(super) fn of(&self, name: &str, location: Option<&Location>, label: Option<Arc<str>>) -> NodeId {
         let mut all = self.0.lock();
         let known = all.entry(name.to_owned()).or_default();

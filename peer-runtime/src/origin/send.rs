@@ -1,4 +1,4 @@
-//! Sends to a peer: checks the operation, and then writes one frame.
+//! Sends calls, messages and input to a peer. Each function validates the operation, and then writes one frame.
 
 use std::time::Instant;
 
@@ -16,10 +16,10 @@ use crate::protocol::registry;
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, ToPeer};
 
-/// Appends the arguments of a call.
+/// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;
 
-/// Encodes a call of a function of this build. Returns its number and its frame.
+/// Encodes a call to a function in the origin's own build. Returns the sequence number and the frame of the call.
 pub(super) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(u64, Vec<u8>), Error> {
     let function = check_typed(peer, name, "call")?;
     let seq = peer.link.calls.number();
@@ -27,7 +27,8 @@ pub(super) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) ->
     Ok((seq, frame))
 }
 
-/// Encodes a call of a function that the node finds by module and name. Returns its number and its frame.
+/// Encodes a call to a function that the node looks up by module and name. Returns the sequence number and the frame of
+/// the call.
 pub(super) fn named_call<A: Serialize>(
     peer: &Incarnation,
     function: Function<'_>,
@@ -56,7 +57,7 @@ pub(super) fn cast_named<A: Serialize>(peer: &Incarnation, function: Function<'_
     send_frame(peer, &frame, operation)
 }
 
-/// Refuses names that are too long for Erlang, whose node would end.
+/// Rejects module and function names that are too long for Erlang, because they would make the Erlang node exit.
 fn check_names(peer: &Incarnation, function: &Function<'_>, operation: &dyn Fn() -> String) -> Result<(), Error> {
     if let Function::Named { module, name, .. } = function
         && peer.identity.kind == PeerKind::Erlang
@@ -105,7 +106,8 @@ pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
     send_frame(peer, &frame, operation)
 }
 
-/// Writes to standard input: of a node by a frame, of a program directly.
+/// Writes to the peer's standard input. A Rust node receives the bytes in a frame, and a program receives them
+/// directly.
 pub(super) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
     let operation = || "input".to_owned();
     check_fed(peer)?;
@@ -126,7 +128,7 @@ pub(super) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
     }
 }
 
-/// Shows on the console an error that no caller receives.
+/// Prints the error of a failed send on the console, for operations that do not return errors to their caller.
 pub(super) fn note_failure(peer: &Incarnation, sent: Result<(), Error>) {
     if let Err(error) = sent {
         peer.console.note(&error.without_output().to_string());
@@ -151,7 +153,7 @@ fn check_fed(peer: &Incarnation) -> Result<(), Error> {
     Err(error.hint("start it with `input: Input::Fed`"))
 }
 
-/// Checks that a call can find the function by its type, and returns its key.
+/// Checks that the function can be called by its type name, and returns the key that identifies it in the node.
 fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Function<'a>, Error> {
     let operation = || format!("{what} to `{name}`");
     check_node(peer, operation)?;

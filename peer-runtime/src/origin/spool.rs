@@ -1,7 +1,7 @@
 //! All output of a peer, across its restarts: the newest part in memory, and the rest in a file.
 //!
-//! The spool is a sequence of records. Each has a header and the bytes of one read. A *position* counts the bytes of all
-//! earlier records.
+//! The spool is a sequence of records. Each record consists of a header and the bytes of one read. A *position* is a
+//! byte offset into this sequence.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -20,17 +20,18 @@ use crate::util::name;
 #[cfg(test)]
 mod tests;
 
-/// The most bytes of output that the file of one peer takes.
+/// Maximum number of output bytes that the spool file of one peer holds.
 const LIMIT: u64 = 2 << 30;
-/// The memory holds two segments of about this size. So a peer that prints less than twice as much has no file.
+/// Approximate size of each of the two in-memory segments. A peer that prints less than twice this amount needs no
+/// spool file.
 const SEGMENT: usize = 1 << 20;
-/// The space that the file leaves free, since the peers may write to the same disk.
+/// The disk space that the spool file must leave free, because the peers may write to the same disk.
 const SPARED: u64 = 64 << 20;
-/// The most bytes of output in one record.
+/// Maximum number of output bytes in one record.
 const LONGEST: usize = 16 << 10;
-/// The source, the time in nanoseconds, and the length.
+/// Size of a record header, which holds the source, the time in nanoseconds, and the length.
 const HEADER: usize = 1 + 8 + 2;
-/// How many bytes a reader gets at once. The longest record fits.
+/// Maximum number of bytes that one read returns. This is enough for the longest record.
 const BATCH: usize = 64 << 10;
 
 /// Why a part of the output is missing.
@@ -43,32 +44,32 @@ impl fmt::Display for Loss {
     }
 }
 
-/// Records that follow each other in memory.
+/// A run of consecutive records in memory.
 #[derive(Debug, Default)]
 struct Segment {
     records: Vec<u8>,
-    /// How many bytes of output they have.
+    /// Number of output bytes in the records, excluding their headers.
     printed: u64,
-    /// Whether the line of each source has begun before them.
+    /// For each source, whether the segment begins in the middle of a line.
     is_within_line: [bool; 2],
 }
 
 #[derive(Debug)]
 pub(super) struct Spool {
-    /// The bytes of output that the file may still take.
+    /// Number of output bytes that may still be written to the file.
     room: u64,
     file: Option<File>,
-    /// The file has the records before this position.
+    /// The file contains all records before this position.
     written: u64,
-    /// The memory has the records from this position on. Those between `written` and here are lost.
+    /// The position of the first record in memory. Records between `written` and this position are lost.
     in_memory: u64,
-    /// The older one first.
+    /// The two in-memory segments, oldest first.
     segments: [Segment; 2],
     /// Whether the last line of each source is incomplete.
     is_within_line: [bool; 2],
-    /// Once it is set, the file takes nothing more.
+    /// Why output was lost. Once this is set, nothing more is written to the file.
     loss: Option<Loss>,
-    /// The positions at which the output of a process begins.
+    /// The position at which the output of each process begins.
     starts: Vec<u64>,
 }
 
@@ -95,12 +96,12 @@ impl Spool {
         end
     }
 
-    /// The positions at which the output of each process begins, and the end.
+    /// Returns the position at which the output of each process begins, followed by the end position of the spool.
     pub(super) fn bounds(&self) -> Vec<u64> {
         self.starts.iter().copied().chain([self.end()]).collect()
     }
 
-    /// Appends output. Returns the loss that this has caused, if it is the first one.
+    /// Appends output. Returns a `Loss` if this call is the first to lose output.
     pub(super) fn push(&mut self, source: Source, time: Duration, bytes: &[u8]) -> Option<Loss> {
         let was_whole = self.loss.is_none();
         for bytes in bytes.chunks(LONGEST) {
@@ -118,7 +119,7 @@ impl Spool {
         self.loss.clone().filter(|_| was_whole)
     }
 
-    /// Moves the older segment to the file, and uses its memory for a new one.
+    /// Moves the older segment to the file, and reuses its memory for a new segment.
     fn rotate(&mut self) {
         if self.loss.is_none() && !self.segments[0].records.is_empty() {
             self.loss = self.write().err().map(|why| Loss(why.into()));
@@ -134,7 +135,7 @@ impl Spool {
         let too_much = || format!("it has printed more than the limit of {} GiB", LIMIT >> 30);
         self.room = self.room.checked_sub(*printed).ok_or_else(too_much)?;
         let end = self.written + records.len() as u64;
-        // The kernel would end this process with SIGXFSZ.
+        // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.
         if getrlimit(Resource::Fsize).current.is_some_and(|limit| end > limit) {
             return Err("its file would exceed the limit of `ulimit -f`".to_owned());
         }
@@ -143,7 +144,7 @@ impl Spool {
             Some(file) => file,
             None => self.file.insert(create().map_err(failed)?),
         };
-        // Some file systems report no size.
+        // Skip the free-space check on file systems that report no size.
         let disk = rustix::fs::fstatvfs(file).ok().filter(|disk| disk.f_blocks > 0);
         if disk.is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < SPARED) {
             return Err(failed(io::Error::other(format!("less than {} MiB of the disk are free", SPARED >> 20))));
@@ -159,12 +160,13 @@ impl Spool {
         self.loss.clone().filter(|_| is_hit).map_or(Ok(()), Err)
     }
 
-    /// The position of the oldest record that follows every loss, and whether it is within a line of each source.
+    /// Returns the position of the oldest record after all lost output. Also returns, for each source, whether that
+    /// position is in the middle of a line.
     pub(super) fn after_loss(&self) -> (u64, [bool; 2]) {
         (self.in_memory, self.segments[0].is_within_line)
     }
 
-    /// Copies the first records between these positions.
+    /// Copies the first batch of records in `range`.
     pub(super) fn read(&self, range: Range<u64>) -> Result<Records, Loss> {
         let most = |available: u64| available.min(range.end - range.start).min(BATCH as u64) as usize;
         let bytes = match (range.start.checked_sub(self.in_memory), &self.file) {
@@ -190,31 +192,31 @@ impl Spool {
     }
 }
 
-/// Creates a file without a name, beside the directories of the tests. It lives as long as its descriptor: a peer may
-/// outlive the directory of its test, and a killed origin leaves nothing.
+/// Creates an unlinked file next to the test directories. The file exists only while its descriptor is open, so it
+/// works for a peer that outlives its test's directory, and a killed origin leaves no file behind.
 fn create() -> io::Result<File> {
     loop {
         let path = resources::base().join(name::random_name("peer-output"));
         match File::options().read(true).write(true).create_new(true).mode(0o600).open(&path) {
-            // A process with the same pid in another container has made it.
+            // A process with the same pid in another container has created this file, so try another name.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             created => return created.and_then(|file| fs::remove_file(&path).map(|()| file)),
         }
     }
 }
 
-/// A copy of some records. The last one may be cut, and then does not count.
+/// A copy of consecutive records. The last record may be truncated, in which case it is ignored.
 pub(super) struct Records(Vec<u8>);
 
 pub(super) struct Record<'a> {
     pub(super) source: Source,
-    /// Counted from the start of the process.
+    /// When the bytes arrived, measured from the start of the process.
     pub(super) time: Duration,
     pub(super) bytes: &'a [u8],
 }
 
 impl Record<'_> {
-    /// The distance to the position of the next record.
+    /// Returns the size of this record in the spool, including its header.
     pub(super) fn size(&self) -> u64 {
         (HEADER + self.bytes.len()) as u64
     }

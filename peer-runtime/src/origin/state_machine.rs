@@ -1,8 +1,9 @@
-//! The life of one process of a peer, from its spawn to its exit, as a state machine without I/O.
+//! A state machine without I/O for the lifecycle of one peer process, from its spawn to its exit.
 //!
-//! The control task feeds it [`Event`]s and performs the [`Action`]s that it returns. Every request waits in a queue
-//! until an examination has shown that the process is not ending already. Only then is the request recorded and
-//! delivered. So the [`Ending`] contains only requests that came before the end began.
+//! The control task feeds [`Event`]s to the machine and performs the [`Action`]s that the machine returns. Every
+//! request waits in a queue until an examination has shown that the process is not already exiting. Only then is the
+//! request recorded and delivered. As a result, the [`Ending`] contains only requests that were made before the process
+//! began to exit.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,37 +15,40 @@ use crate::diag::reason::Reason;
 use crate::protocol::wire::keeper::{Condition, Look};
 use crate::util::timeouts::KILLED;
 
-/// From a request to stop, or from SIGKILL, until the first check of a process that has not ended.
+/// Delay between a stop request or SIGKILL and the first check of a process that has not exited yet.
 const FIRST_CHECK: Duration = Duration::from_millis(500);
 
-/// What the options and the host of a peer decide about its life.
+/// Parameters of the state machine, derived from the peer's options and host.
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
-    /// How many reports complete the boot: that the node has started, that `ready` holds, or both.
+    /// Number of reports needed to complete the boot. One says that the node has started, and one that `ready` holds; a
+    /// peer needs either or both.
     pub(super) boot_reports: u8,
     /// How long a stop may take.
     pub(super) grace: Duration,
-    /// Whether a stop by the test must end successfully and in time.
+    /// Whether a stop that the test requests must result in a successful exit within `grace`.
     pub(super) is_graceful: bool,
-    /// From the loss of the control connection until the exit status that explains it.
+    /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
     pub(super) exit_after_link: Duration,
-    /// Whether that status may take much longer, although the origin sees no sign of an exit.
+    /// Whether the exit status may arrive much later than `exit_after_link`, even if the origin sees no sign of an
+    /// exit.
     pub(super) is_exit_slow: bool,
-    /// The reason if a killed process is not reported as ended.
+    /// The exit reason to assume if no exit is reported for a killed process.
     pub(super) unknown_end: Reason,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Request {
-    /// Stop it as its option `shutdown` says, for this reason.
+    /// Stop the process as specified by the option `shutdown`, and report the given reason.
     Stop(Reason),
-    /// Stop it by SIGKILL at once, for this reason: its start was dropped, or its scope has no time left.
+    /// Kill the process immediately with SIGKILL, and report the given reason. Used when the `Start` future was
+    /// dropped, or when the scope has no time left.
     Abandon(Reason),
     Kill,
     Signal(Signal),
-    /// Do nothing but answer, once all earlier requests are delivered and the process is not ending.
+    /// Only send an answer, as soon as all earlier requests are delivered and the process is known not to be exiting.
     Confirm,
-    /// Kill it, since its stop has failed.
+    /// Kill the process because a normal stop has failed.
     Escalate(Escalation),
 }
 
@@ -57,13 +61,13 @@ pub(super) enum Event {
     Examined(Condition),
     /// The result of [`Action::AskToStop`]: whether the request could be sent.
     Asked(bool),
-    /// The time of [`Action::Wait`] is over.
+    /// The duration of an [`Action::Wait`] has elapsed.
     Waited {
         is_suspended: bool,
         is_ending: bool,
     },
     LinkLost,
-    /// The origin gives the process up for this reason.
+    /// The origin has given up on the process for the given reason.
     Failed(Reason),
     Exited(Reason),
 }
@@ -71,23 +75,24 @@ pub(super) enum Event {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action {
     ReportStart,
-    /// Find out whether the process is ending, and wait a while for its exit if it seems to be.
+    /// Check whether the process is exiting. If it seems to be, wait a while for the exit.
     Examine(Look),
     /// Answer the oldest [`Request::Confirm`].
     Confirm,
     Signal(Signal),
-    /// Replaces the current wait.
+    /// Ask the process to stop. This action replaces the current wait.
     AskToStop(Reason),
-    /// Replaces the current wait.
+    /// Wait for the given duration. This action replaces the current wait.
     Wait(Duration),
     Kill,
     CloseLink,
     ReportEscalation(Escalation),
-    /// The process has crashed, and does not end.
+    /// Report that the process has crashed but does not exit.
     ReportStuckCrash,
-    /// The process has not ended after SIGKILL.
+    /// Report that the process has not exited after SIGKILL.
     ReportSurvivor,
-    /// The last action. `is_orderly` says that the process exited by itself, and so had time to end its children.
+    /// The last action. `is_orderly` is true if the process exited on its own, and therefore had time to stop its
+    /// children.
     End {
         ending: Ending,
         is_orderly: bool,
@@ -98,7 +103,8 @@ pub(super) enum Action {
 enum Phase {
     /// Booting or running.
     Up,
-    /// The process has been asked to stop. In each of these phases, `is_first_wait` says which of two waits runs.
+    /// The process has been asked to stop. This phase and the next two each consist of up to two waits, and
+    /// `is_first_wait` tells which wait is running.
     Stopping {
         is_first_wait: bool,
     },
@@ -106,7 +112,7 @@ enum Phase {
     Disconnected {
         is_first_wait: bool,
     },
-    /// SIGKILL is sent. `reason` replaces the exit status.
+    /// SIGKILL has been sent. If `reason` is set, it is reported instead of the exit status.
     Killing {
         reason: Option<Reason>,
         is_first_wait: bool,
@@ -118,7 +124,7 @@ enum Phase {
 pub(super) struct StateMachine {
     rules: Rules,
     phase: Phase,
-    /// The requests that are not delivered yet. An examination runs for the first one.
+    /// The requests that have not been delivered yet. The process is being examined for the first request in the queue.
     queue: VecDeque<Request>,
     delivered: Requests,
 }
@@ -137,7 +143,7 @@ impl StateMachine {
                 self.rules.boot_reports -= 1;
                 Vec::from_iter((self.rules.boot_reports == 0).then_some(Action::ReportStart))
             }
-            // There is no time for an examination.
+            // Deliver `Abandon` immediately, because there is no time to examine the process first.
             (Event::Requested(request @ Request::Abandon(_)), Phase::Up) => self.deliver(request),
             (Event::Requested(Request::Abandon(_)), Phase::Stopping { .. }) => {
                 self.deliver(Request::Escalate(Escalation::ScopeDeadline))
@@ -157,7 +163,7 @@ impl StateMachine {
                 vec![Action::Wait(self.rules.exit_after_link)]
             }
             (Event::Failed(reason), Phase::Up) => self.kill(Some(reason)),
-            // The process is ending already, and nothing can change why.
+            // Ignore all other events: the process is already exiting, and the cause of its exit can no longer change.
             _ => Vec::new(),
         }
     }
@@ -169,7 +175,7 @@ impl StateMachine {
 
     fn examine_next(&self) -> Option<Action> {
         Some(Action::Examine(match self.queue.front()? {
-            // A healthy server goes on after these signals.
+            // A healthy server keeps running after these signals, so use the gentle check.
             Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => Look::Gentle,
             _ => Look::Thorough,
         }))
@@ -179,7 +185,7 @@ impl StateMachine {
         let signal = match condition {
             Condition::Ending => None,
             Condition::InCrashHandler(signal) => Some(signal),
-            // A suspicion that has led to no exit is not a crash.
+            // A suspect process that has not exited by now is treated as healthy.
             Condition::Healthy | Condition::Suspect => {
                 let mut actions = self.queue.pop_front().map(|request| self.deliver(request)).unwrap_or_default();
                 actions.extend(self.examine_next().filter(|_| !matches!(self.phase, Phase::Killing { .. })));
@@ -202,7 +208,8 @@ impl StateMachine {
                 self.delivered.kill = true;
                 self.kill(None)
             }
-            // A process that has not started has nothing to finish, and may not even read.
+            // Ask for a stop only after the boot is complete. A booting process is killed instead: it has no work to
+            // finish, and may not read the request.
             Request::Stop(why) if self.rules.boot_reports == 0 => {
                 self.record_stop(why.clone(), self.rules.is_graceful && why == Reason::Stopped);
                 self.phase = Phase::Stopping { is_first_wait: true };
@@ -233,7 +240,7 @@ impl StateMachine {
     fn waited(&mut self, is_suspended: bool, is_ending: bool) -> Vec<Action> {
         let is_final_stop = self.delivered.stop.as_ref().is_some_and(|stop| stop.why == Reason::ScopeEnded);
         match &mut self.phase {
-            // Nothing resumes a suspended process after its test.
+            // Kill a suspended process without further waiting, because nothing will resume it once its test has ended.
             Phase::Stopping { is_first_wait: true } if is_suspended && is_final_stop => {
                 self.enqueue(Request::Escalate(Escalation::Suspended))
             }
@@ -247,7 +254,8 @@ impl StateMachine {
                 vec![Action::Wait(KILLED)]
             }
             Phase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
-            // Not earlier: a program may exit by itself when its input ends. One that cannot be killed still notices it.
+            // Close the connection only after the first wait. If it closed earlier, a program might see the end of its
+            // input and exit before the kill. A process that cannot be killed still notices the closed connection.
             Phase::Killing { is_first_wait: first @ true, .. } => {
                 *first = false;
                 vec![Action::CloseLink, Action::Wait(KILLED - FIRST_CHECK)]
@@ -260,7 +268,7 @@ impl StateMachine {
     }
 
     fn exited(&mut self, exit: Reason) -> Vec<Action> {
-        // A stop succeeds if the process was finishing anyway.
+        // A queued stop counts as successful if the process exited with status 0 before the stop was delivered.
         if let (Reason::Exited(0), Some(Request::Stop(why))) = (&exit, self.queue.front()) {
             self.record_stop(why.clone(), false);
         }

@@ -1,4 +1,4 @@
-//! Asks a process to stop, as its option `shutdown` says.
+//! Asks a process to stop, as specified by the peer's option `shutdown`.
 
 use super::backtraces;
 use super::incarnation::Incarnation;
@@ -7,9 +7,9 @@ use crate::api::owner::PeerEvent;
 use crate::diag::caveat::{Caveat, Doubt, Escalation};
 use crate::protocol::wire::message::{self, ToPeer};
 
-/// Returns whether the request could be sent.
+/// Asks the process to stop. Returns whether the request could be sent.
 pub(super) async fn ask(peer: &Incarnation) -> bool {
-    // A paused node could not follow the request.
+    // Resume the node first, because a paused node cannot act on the request.
     peer.undo_pause().await;
     backtraces::fetch_all(peer).await;
     let by_signal = |signal: Signal| {
@@ -29,7 +29,7 @@ pub(super) async fn ask(peer: &Incarnation) -> bool {
     }
 }
 
-/// Reports that the stop needs SIGKILL.
+/// Reports that a stop had to be escalated to SIGKILL.
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
     peer.event(PeerEvent::Caveat(Caveat::new(Doubt::Killed { node: peer.identity.name.to_string(), why })));

@@ -1,4 +1,5 @@
-//! What a peer did for its origin. Only the page of a failed test shows it, so a test that passes formats nothing.
+//! The history of a peer's activities, such as calls and barriers. Only the HTML page of a failed test shows the
+//! history, so a passing test formats none of it.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -10,15 +11,15 @@ use std::time::{Duration, Instant};
 use super::pending_calls::QUESTION;
 use crate::util::mutex::Mutex;
 
-/// How many activities of a peer are kept, the newest ones.
+/// Maximum number of activities kept for each peer. The oldest activities are dropped first.
 const KEPT: usize = 2_000;
 
 #[derive(Default)]
 pub(super) struct History {
     newest: Mutex<VecDeque<Activity>>,
-    /// When the earlier processes ran that crashed.
+    /// The lifetimes of the peer's earlier processes that crashed.
     crashed: Mutex<Vec<Range<Instant>>>,
-    /// Whether the peer may be running a function that no call waits for.
+    /// Whether the peer has received a cast, and so may be running a function that no caller waits for.
     pub(super) has_cast: AtomicBool,
 }
 
@@ -37,14 +38,14 @@ pub(crate) enum ActivityKind {
     Call,
     Cast,
     Barrier,
-    /// The end of the peer; the name is the reason.
+    /// The peer went down. The name of the activity is the exit reason.
     End,
-    /// The end of an earlier process of the peer, which crashed.
+    /// An earlier process of the peer crashed.
     Crash,
 }
 
 impl History {
-    /// Adds what began at `since` and ends now.
+    /// Records an activity that began at `since` and ends now.
     pub(super) fn add(&self, kind: ActivityKind, name: Arc<str>, since: Instant) {
         if &*name == QUESTION {
             return;
@@ -56,12 +57,13 @@ impl History {
         if all.len() == KEPT {
             all.pop_front();
         }
-        // The origin may learn of an end only after the test has failed.
+        // Give an exit no duration, because the origin may learn of the exit only after the test has failed.
         let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
         all.push_back(Activity { kind, name, since, took });
     }
 
-    /// Adds what the process before a restart did, which ran during `life`.
+    /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time span during which
+    /// that process ran.
     pub(super) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
         *self.crashed.lock() = old.crashed.lock().iter().cloned().chain(has_crashed.then_some(life)).collect();
         let mut old = old.all();
@@ -72,7 +74,7 @@ impl History {
         old.into_iter().rev().take(KEPT - all.len()).for_each(|activity| all.push_front(activity));
     }
 
-    /// Whether the earlier process that ran at this time has crashed.
+    /// Whether an earlier process of the peer was running at time `at` and later crashed.
     pub(super) fn crashed_after(&self, at: Instant) -> bool {
         self.crashed.lock().iter().any(|life| life.contains(&at))
     }

@@ -1,4 +1,4 @@
-//! Port leases: a port belongs to one scope of one process on this machine until the scope ends.
+//! Port leases. A leased port is reserved for one scope, across all processes on this machine, until that scope ends.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,18 +17,19 @@ use crate::util::mutex::Mutex;
 use crate::util::name;
 
 const FREE_PORT: &str = "free_port";
-/// The lowest port to prefer: well-known services use lower ones.
+/// Ports below this number are avoided if possible, because well-known services use them.
 const LOWEST: u16 = 10_000;
 /// The lowest port on which unprivileged processes may listen.
 const UNPRIVILEGED: u16 = 1024;
-/// So many ports serve all tests that run at once.
+/// A range with this many ports is large enough for all tests that run concurrently.
 const ENOUGH: usize = 2000;
 /// The kernel's default range for outgoing connections.
 const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
 
-/// The leases of one scope; `None` after they were returned.
+/// The port leases of one scope, or `None` after the scope has released them.
 ///
-/// A lease is a name with the port in it. The port itself is not bound, so that a node can bind it, also after a restart.
+/// A lease reserves a name that contains the port number. The port itself is not bound, so that a node can bind it,
+/// even after a restart.
 #[derive(Debug)]
 pub(crate) struct Ports(Mutex<Option<Vec<NameLease>>>);
 
@@ -56,7 +57,8 @@ impl Ports {
 
 /// Leases the next free port.
 ///
-/// The process starts at a random port and goes through all of them, so that a retried test gets other ports.
+/// Each process starts at a random port and cycles through the whole range, so that a retried test gets different
+/// ports.
 fn lease() -> Result<(u16, NameLease), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
@@ -84,7 +86,8 @@ fn failed(error: &io::Error) -> Error {
 ///
 /// Checks without `SO_REUSEADDR`, since not every server sets it: a port with connections in TIME_WAIT is not free.
 fn is_free(port: u16) -> io::Result<bool> {
-    // A process that another thread spawns would keep a bound UDP socket until its `exec`, and block the server.
+    // Avoid binding a UDP socket if possible. A process that another thread spawns would inherit the socket until its
+    // `exec`, which would prevent the server from binding the port.
     let kinds: &[Type] = match os::is_listed_for_udp(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
@@ -112,14 +115,14 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
-    // A process that another thread spawns keeps this socket until its `exec`. With this option, the socket does not
-    // block a server that also sets it, as the TCP listeners of std and tokio do.
+    // A process that another thread spawns inherits this socket until its `exec`. With `SO_REUSEADDR`, the inherited
+    // socket does not block a server that also sets that option, as the TCP listeners of std and tokio do.
     socket.set_reuse_address(true)
 }
 
-/// All ports that may be leased. If possible, they are below the range of outgoing connections, which could take the
-/// port of a node that restarts, and above the well-known services. Servers that derive a second port by adding to the
-/// first, as redis does, refuse the ports above that range.
+/// Returns all ports that may be leased. If possible, these lie above the well-known services and below the ephemeral
+/// range. An outgoing connection could take an ephemeral port while its node restarts. Ports above the ephemeral range
+/// are refused by servers such as redis, which derive a second port by adding an offset to the first.
 fn ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))
@@ -136,7 +139,8 @@ fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> 
     [high, fixed].into_iter().find(|ports| ports.len() > 0).unwrap_or(all)
 }
 
-/// Ranges in ascending order. Listing their ports would cost each test process 10 ms without optimization.
+/// A set of ports, stored as ascending ranges. Listing the individual ports would cost each test process 10 ms in an
+/// unoptimized build.
 struct PortSet(Vec<RangeInclusive<u16>>);
 
 impl PortSet {
@@ -213,7 +217,7 @@ mod tests {
         let port = ports.lease().unwrap();
         after_close(|| is_free(port).unwrap());
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
-            // A machine without IPv6 has nothing to collide with.
+            // Skip addresses that cannot be bound, such as IPv6 addresses on a machine without IPv6.
             let Ok(listener) = TcpListener::bind((address, port)) else { continue };
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);

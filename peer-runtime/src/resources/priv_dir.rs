@@ -20,7 +20,8 @@ const KEEP: &str = "PEER_KEEP_DIRS";
 pub(crate) struct PrivDir {
     /// The name of the test or the group; `None` for a program.
     owner: Option<String>,
-    /// In a node: the path that the origin chose, in the directory of the node's scope.
+    /// Set only in a node: the path that the origin chose for this directory, inside the directory of the scope that
+    /// owns the node.
     given: OnceLock<PathBuf>,
     state: Mutex<State>,
     keep: AtomicBool,
@@ -29,10 +30,10 @@ pub(crate) struct PrivDir {
 #[derive(Debug)]
 enum State {
     Unnamed,
-    /// Peers know the path, and may have made it.
+    /// The path has been chosen and passed to peers. A peer may already have created the directory.
     Planned(PathBuf),
     Made(PathBuf),
-    /// The origin removes it.
+    /// The origin chose this directory, and is responsible for removing it.
     Given(PathBuf),
     Ended,
 }
@@ -47,13 +48,13 @@ impl PrivDir {
         }
     }
 
-    /// In a node: uses the directory that the origin chose. The origin removes it.
+    /// Makes a node use the directory that the origin chose. The origin is responsible for removing that directory.
     pub(crate) fn give(&self, given: &Path) {
-        // Fails for a later call, which gives the same path.
+        // Setting fails on a repeated call, which is harmless because the path is the same.
         let _ = self.given.set(given.to_owned());
     }
 
-    /// Its path, whether it exists or not; `None` after the end of the scope.
+    /// Returns the path of the directory without creating it. Returns `None` after the scope has ended.
     pub(crate) fn plan(&self) -> Option<PathBuf> {
         let mut state = self.state.lock();
         if matches!(*state, State::Unnamed) {
@@ -68,7 +69,7 @@ impl PrivDir {
         }
     }
 
-    /// Its path, if it exists and this scope removes it.
+    /// Returns the path of the directory, if the directory exists and this scope is responsible for removing it.
     pub(crate) fn made(&self) -> Option<PathBuf> {
         match &*self.state.lock() {
             State::Made(path) => Some(path.clone()),
@@ -79,7 +80,8 @@ impl PrivDir {
 
     pub(crate) fn make(&self) -> Result<PathBuf, Error> {
         let mut state = self.state.lock();
-        // Fails on another machine, or as another user. Then the node makes a directory of its own.
+        // Creating the origin's directory fails if the node runs on another machine or as another user. The node then
+        // creates its own directory.
         if let (State::Unnamed, Some(given)) = (&*state, self.given.get())
             && make_both(given).is_ok()
         {
@@ -94,9 +96,9 @@ impl PrivDir {
             };
             match secure_dir::create(&path) {
                 Ok(()) => {}
-                // A peer has made it.
+                // A peer has already created the planned directory.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && planned && is_secure(&path) => {}
-                // A process with the same pid in another container has made it.
+                // A process with the same pid in another container has created this directory, so choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                     *state = State::Unnamed;
                     continue;
@@ -108,7 +110,7 @@ impl PrivDir {
         }
     }
 
-    /// The path for the directory of the peer `name`. The peer makes the directory when it needs it.
+    /// Returns the path for the directory of the peer `name`. The peer creates the directory when it needs it.
     pub(crate) fn plan_for(&self, name: &str) -> Option<PathBuf> {
         Some(self.plan()?.join(priv_dir_name::of_peer(name)))
     }
@@ -119,7 +121,7 @@ impl PrivDir {
         Ok(path)
     }
 
-    /// Whether the directory stays at the end, even if the test passed.
+    /// Whether the directory is kept after the scope ends, even if the test passed.
     pub(crate) fn is_kept(&self) -> bool {
         self.keep.load(Ordering::Relaxed) || setting::is_on(KEEP)
     }
@@ -128,7 +130,7 @@ impl PrivDir {
         self.keep.store(true, Ordering::Relaxed);
     }
 
-    /// Removes the directory, or keeps it and returns its path. The error says why it cannot be removed.
+    /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
         let path = match std::mem::replace(&mut *self.state.lock(), State::Ended) {
             State::Made(path) => path,
@@ -150,7 +152,7 @@ fn make_both(path: &Path) -> io::Result<()> {
     secure_dir::create_or_open(path)
 }
 
-/// Removes a directory and its content, also directories without write permission.
+/// Removes a directory recursively, including subdirectories that lack write permission.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
     let removed = match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -160,13 +162,13 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
         removed => removed,
     };
     match removed {
-        // The test has removed it.
+        // The test has already removed the directory.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
     }
 }
 
-/// Gives this user all rights to every directory, but does not follow links.
+/// Gives this user full permissions on `folder` and all its subdirectories. Does not follow symbolic links.
 fn make_writable(folder: &Path) -> io::Result<()> {
     fs::set_permissions(folder, Permissions::from_mode(secure_dir::MODE))?;
     for entry in fs::read_dir(folder)? {
@@ -197,7 +199,7 @@ mod tests {
     fn directories_of_others_are_not_used() {
         let planned = PrivDir::new(Some("suite::taken"));
         let path = planned.plan().unwrap();
-        // Only another user would make a link there.
+        // Simulate another user who has planted a symbolic link at the planned path.
         std::os::unix::fs::symlink("/tmp", &path).unwrap();
         let made = planned.make().unwrap();
         assert_ne!(made, path);

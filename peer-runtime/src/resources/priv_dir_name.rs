@@ -1,4 +1,4 @@
-//! Unique names of directories. Each contains the name of its owner.
+//! Generates unique directory names. Each name contains the name of the test or group that owns the directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,16 +12,18 @@ use crate::util::cargo;
 use crate::util::name;
 use crate::util::truncate;
 
-/// The longest part of a name that identifies the owner, in bytes.
+/// Maximum length in bytes of the part of a directory name that identifies the owner.
 const LONGEST: usize = 64;
-/// The longest path of a directory, in bytes. That of a Unix socket has at most 107, which leaves 20 for its name.
+/// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes, so this leaves 20 bytes for
+/// the socket's file name.
 const DIRECTORY: usize = 86;
-/// The bytes that a [`shortened`] link adds to a path.
+/// Number of bytes that a [`shortened`] link adds to a path.
 const LINK: usize = 7;
-/// The bytes that a scope adds to its base besides the name of its owner: separators, a process id and a number.
+/// Number of bytes that a scope's directory adds to the base path, apart from the owner's name: separators, a process
+/// id and a counter.
 const NUMBERS: usize = 14;
 
-/// A path that no other directory has: `<executable>-<owner>-<ospid>-<n>`, with `-` for `::`.
+/// Returns an unused path whose last component is `<executable>-<owner>-<ospid>-<n>`, with each `::` replaced by `-`.
 pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
@@ -45,7 +47,7 @@ fn prefix(executable: &str, owner: Option<&str>) -> String {
     name::for_file(&format!("{executable}{owner}"), LONGEST)
 }
 
-/// Returns the directory of a peer, or a hidden link to it if its path leaves no room for a Unix socket.
+/// Returns `directory`, or a hidden symbolic link to it if the path is too long to hold a Unix socket.
 pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
     let link = || {
         let fits = |scope: &&Path| scope.as_os_str().len() + LINK <= DIRECTORY;
@@ -64,7 +66,7 @@ pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
     (directory.as_os_str().len() > DIRECTORY).then(link).flatten().unwrap_or(directory)
 }
 
-/// The name of the directory of the peer `name`. Encodes what cannot be part of a file name.
+/// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in a file name.
 pub(super) fn of_peer(name: &str) -> String {
     match name {
         "." | ".." => name.replace('.', "%2E"),
@@ -72,7 +74,8 @@ pub(super) fn of_peer(name: &str) -> String {
     }
 }
 
-/// Where the directories of this process are: cargo's `tmp`, or the machine's directory for temporary files.
+/// Returns the parent of all directories that this process creates: `tmp` in cargo's target directory, or else the
+/// system's temporary directory.
 pub(crate) fn base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
     BASE.get_or_init(|| cargo::output_dir().and_then(|target| writable(target.join("tmp"))).unwrap_or_else(temporary))
@@ -80,11 +83,11 @@ pub(crate) fn base() -> &'static Path {
 
 fn temporary() -> PathBuf {
     let temporary = std::env::temp_dir();
-    // Fails for a relative path without a working directory.
+    // `absolute` fails if the path is relative and there is no working directory.
     std::path::absolute(&temporary).unwrap_or(temporary)
 }
 
-/// Returns the directory if it is writable. Makes it if it is missing, as cargo does.
+/// Returns `folder` if it is writable. Creates the directory if it is missing, as cargo does.
 fn writable(folder: PathBuf) -> Option<PathBuf> {
     let _ = fs::create_dir_all(&folder);
     rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).is_ok().then_some(folder)

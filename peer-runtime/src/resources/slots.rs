@@ -1,14 +1,16 @@
-//! The budget of nodes that all test runs of one user share on this machine.
+//! Limits the number of nodes that all test runs of one user may run concurrently on this machine. The limit is called
+//! the budget.
 //!
-//! One *slot* is the right to run one node. A slot is a lock file in a directory of the user. The kernel releases it
-//! when its holder ends. A process with a budget of N uses the first N files, so processes with different budgets share
-//! them. An exclusive test takes all files.
+//! A *slot* is the right to run one node. Each slot is a lock file in a per-user directory, and the kernel releases the
+//! lock when the holding process exits. A process with a budget of N uses the first N files, so processes with
+//! different budgets share the same files. An exclusive test locks all files.
 //!
-//! A process takes the *turn*, another lock, before it collects slots, and keeps it until it has them all. So two
-//! processes never wait for each other with half of their slots each, and light tests cannot starve a heavy one. The
-//! kernel decides who gets the turn next. It considers neither weight nor order of arrival.
+//! Before a process collects slots, it acquires another lock, the *turn*, and holds the turn until it has all the slots
+//! that it needs. As a result, two processes cannot deadlock with half of their slots each, and small tests cannot
+//! starve a large test. The kernel decides which process gets the turn next, regardless of test size or order of
+//! arrival.
 //!
-//! A holder of slots must not wait for more: if all holders did so, none would ever get them.
+//! A holder of slots must not wait for more slots, because all holders would deadlock if each of them did so.
 
 use std::fmt;
 use std::io;
@@ -28,7 +30,7 @@ mod tests;
 
 use lock::{Cancel, Lock};
 
-/// The highest budget. An exclusive test needs a descriptor for each slot.
+/// The maximum budget. It is limited because an exclusive test needs one file descriptor for each slot.
 pub(crate) const MOST: u32 = 256;
 
 /// The weight of an exclusive test: more than any budget.
@@ -42,7 +44,7 @@ struct Slots {
     budget: usize,
 }
 
-/// Slots that this process holds until it drops them.
+/// Slots that this process holds. Dropping this value releases them.
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
     #[cfg_attr(not(test), expect(dead_code, reason = "dropping the locks releases the slots"))]
@@ -52,9 +54,9 @@ pub(crate) struct Taken {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wait {
     pub(crate) time: Duration,
-    /// How many slots it waits for.
+    /// Number of slots that the test is waiting for.
     pub(crate) slots: usize,
-    /// How many slots there are.
+    /// Total number of slots.
     pub(crate) of: usize,
 }
 
@@ -92,8 +94,8 @@ impl Slots {
         Ok(Self { turn: directory.join("turn"), files, budget: usize::try_from(budget.clamp(1, MOST)).unwrap_or(1) })
     }
 
-    /// Waits for `weight` slots, at least 1 and at most the budget, or for all slots if it is [`ALONE`]. Returns `None`
-    /// if cancelled.
+    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`], waits for all slots.
+    /// Returns `None` if the wait is cancelled.
     fn take(&self, weight: u32, cancel: &Cancel, on_wait: &mut dyn FnMut(&Wait)) -> io::Result<Option<Taken>> {
         let of = if weight == ALONE { self.files.len() } else { self.budget };
         let weight = clamp(weight, of);
@@ -119,9 +121,10 @@ fn clamp(weight: u32, of: usize) -> usize {
 
 static BUDGET: OnceLock<u32> = OnceLock::new();
 
-/// The slots that this process shares with others; `None` where tests run without a budget.
+/// The slots that this process shares with other processes, or `None` if its tests run without a budget.
 static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
-    // The test that started the peer holds slots for it. If this process waited for more, both could wait for ever.
+    // A process that runs inside a peer uses no budget, because the test that started the peer already holds slots for
+    // it. Waiting for more slots could deadlock with that test.
     if os::is_below_a_peer() {
         return None;
     }
@@ -129,7 +132,7 @@ static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
     open().inspect_err(report).ok()
 });
 
-/// Why tests run without a budget, until [`take_problem`] takes it.
+/// The reason why tests run without a budget. It is stored until [`take_problem`] removes it.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
 fn report(error: &io::Error) {
@@ -137,13 +140,13 @@ fn report(error: &io::Error) {
     PROBLEM.lock().get_or_insert(text);
 }
 
-/// Takes the reason why tests run without a budget, if there is a new one.
+/// Removes and returns the reason why tests run without a budget, if a reason has been recorded since the last call.
 pub(crate) fn take_problem() -> Option<String> {
     PROBLEM.lock().take()
 }
 
-/// Sets the budget, unless it is already set. Without `jobs`, each of the `machines` gets as many nodes as this one
-/// can run. Returns the budget.
+/// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`, the budget is this
+/// machine's default budget multiplied by `machines`.
 pub(crate) fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
     *BUDGET.get_or_init(|| jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines)).clamp(1, MOST))
 }
@@ -160,7 +163,7 @@ pub(crate) fn take_for(weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Ta
     })
 }
 
-/// Ends every [`take_for`] of this process, also later ones.
+/// Cancels every current and future [`take_for`] call in this process.
 pub(crate) fn cancel_all() {
     if let Some((_, cancel)) = &*SHARED {
         cancel.cancel();

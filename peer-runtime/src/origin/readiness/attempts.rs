@@ -1,4 +1,4 @@
-//! The attempts to find out whether a condition holds that no event reports. The first one precedes the spawn.
+//! Polls a `ready` condition that no event reports. The first attempt runs before the program is spawned.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
@@ -21,11 +21,11 @@ use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, display};
 
-/// One run of a probe, one HTTP request, or the first call of a closure.
+/// Time limit for one run of a probe, one HTTP request, or the first call of a closure.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// Between two attempts that cost the program little.
+/// Pause between two attempts that put little load on the program.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
-/// Between two attempts that start a process, or that the program may log.
+/// Pause between two attempts that start a process, or that may appear in the program's log.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -35,9 +35,9 @@ pub(super) struct Attempts {
     /// The working directory of the program, on its host.
     directory: Option<PathBuf>,
     earlier: Option<Earlier>,
-    /// The time for the next call of a closure.
+    /// Time limit for the next call of the `Ready::Check` closure.
     call_limit: Mutex<Duration>,
-    /// What to change if the program does not become ready.
+    /// A hint for the user, shown if the program does not become ready.
     advice: Mutex<Option<String>>,
 }
 
@@ -57,7 +57,8 @@ impl Attempts {
         })
     }
 
-    /// Fails if the condition holds without the program. Call it before the spawn.
+    /// Fails if the `ready` condition already holds although the program is not running yet. Call this before spawning
+    /// the program.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,
@@ -77,7 +78,8 @@ impl Attempts {
             ReadyCondition::Tcp(at) => {
                 return port::connect(from, *at).await.map_or(Ok(()), |_| taken(at, "a free port"));
             }
-            // Whatever its status is now, it may be the awaited one later.
+            // Reject any existing listener regardless of its current HTTP status, because it might return the expected
+            // status later.
             ReadyCondition::Http(url, _) => {
                 let Ok(request) = &url.request else { return Ok(()) };
                 let connected = io_thread::within(Deadline::after(ATTEMPT), http::connect(from, request)).await;
@@ -92,13 +94,14 @@ impl Attempts {
             }
             ReadyCondition::Probe(command) => {
                 let spawned = match (self.probe_request(command).await, host) {
-                    // The peer's directory does not exist there yet.
+                    // The peer's directory does not exist on the host yet, so the spawn must create it.
                     (Ok(request), Some(host)) => host.spawn(request, None, options.own_dir).await,
                     (Ok(request), None) => host::spawn_beside(options, request).await,
                     (Err(error), _) => Err(error),
                 };
                 match probe::run(command, spawned, limit, interrupt).await {
-                    // The program may create the probe.
+                    // The probe cannot be executed yet. That is not an error, because the program may create the
+                    // probe's executable.
                     Look::Never { .. } => return Ok(()),
                     look => look,
                 }
@@ -123,7 +126,7 @@ impl Attempts {
             ReadyCondition::Tcp(at) => interrupted(interrupt, self.look_at_port(*at)).await,
             ReadyCondition::Http(url, status) => match &url.request {
                 Ok(request) => interrupted(interrupt, self.look_at_url(request, *status)).await,
-                // `verify` has refused it.
+                // `verify` has already rejected an invalid URL.
                 Err(_) => Look::Ended,
             },
             ReadyCondition::File(path) => self.look_at_file(&self.resolve(path), false),
@@ -137,7 +140,7 @@ impl Attempts {
         }
     }
 
-    /// The time until the next attempt, if the program has been starting for `elapsed`.
+    /// Returns the pause before the next attempt, given that the program has been starting for `elapsed`.
     pub(super) fn pause(&self, elapsed: Duration) -> Duration {
         match self.condition {
             ReadyCondition::Probe(_) => LONG_PAUSE,
@@ -170,7 +173,7 @@ impl Attempts {
         match io_thread::within(Deadline::after(ATTEMPT), http::get(stream, request)).await {
             Some(Ok(status)) if awaited.map_or(status.code / 100 == 2, |code| code == status.code) => Look::Ready,
             Some(Ok(status)) => {
-                // A server that is still starting answers 5xx.
+                // Give no advice for a 5xx status, which is normal for a server that is still starting.
                 *self.advice.lock() = (200..500).contains(&status.code).then(|| {
                     format!(
                         "correct the URL; if this status means ready, write `Ready::HttpStatus(url, {})`",
@@ -184,8 +187,9 @@ impl Attempts {
         }
     }
 
-    /// Notes a listener near `at`: on `::1`, where a server that binds `localhost` often is, or on a loopback address
-    /// that nothing else in a network reaches.
+    /// Records a hint if the server listens on the port of `at`, but on another address. That address is either `::1`,
+    /// which a server that binds `localhost` often uses, or the peer's own loopback address, which nothing else in its
+    /// network can reach.
     async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
         let (from, port) = (self.options.endpoint(), at.port());
         let (other, advice) = match from {
@@ -214,7 +218,7 @@ impl Attempts {
         }
         match found.file_type().is_socket().then(|| socket::connect(path)) {
             None if needs_socket => Look::NotYet("the file is not a socket".to_owned()),
-            // The socket may be for another user.
+            // The socket may be meant for another user, so a denied connection still counts as ready.
             Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => Look::Ready,
             connected => connected.map_or(Look::Ready, accepted),
         }
@@ -223,7 +227,8 @@ impl Attempts {
     async fn call(&self, check: &Check) -> Look {
         let limit = *self.call_limit.lock();
         check::call(check, limit).await.unwrap_or_else(|| {
-            // A slow closure gets enough time at last, and one that blocks for ever costs few threads.
+            // Double the limit after each timeout. A slow closure then eventually gets enough time, and a closure that
+            // blocks forever ties up only a few threads.
             *self.call_limit.lock() = limit.saturating_mul(2);
             Look::NotYet(format!("its last call: still running after {}: cancelled", display(limit)))
         })
@@ -236,7 +241,7 @@ impl Attempts {
         Ok(request)
     }
 
-    /// Resolves a path from the working directory of the program.
+    /// Resolves a path relative to the program's working directory.
     fn resolve(&self, path: &Path) -> PathBuf {
         self.directory.as_deref().unwrap_or(Path::new(".")).join(path)
     }
@@ -257,7 +262,7 @@ fn accepted(connected: Result<(), impl fmt::Display>) -> Look {
     connected.map_or_else(|error| Look::NotYet(format!("the last attempt to connect: {error}")), |()| Look::Ready)
 }
 
-/// Shows what the start waits for.
+/// Describes the condition that the start is waiting for.
 impl fmt::Display for Attempts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.condition {

@@ -1,4 +1,4 @@
-//! One call of the closure that says whether a program is ready.
+//! Calls the `Ready::Check` closure, which reports whether a program is ready.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
@@ -15,13 +15,14 @@ use crate::util::{io_thread, threads, truncate};
 
 const THREAD: &str = "peer-ready";
 
-/// The threads for the I/O, the timers and the spawned tasks of all closures.
+/// Number of worker threads that run the I/O, timers and spawned tasks of all `Ready::Check` closures.
 const WORKERS: usize = 2;
 
 /// How many bytes of the closure's error a report shows.
 const QUOTED: usize = 2000;
 
-/// It outlives the calls, since a closure may leave connections in a pool that the test uses later.
+/// Returns the runtime on which the closures run. The runtime outlives each call, because a closure may leave
+/// connections in a pool that the test uses later.
 fn runtime() -> &'static Runtime {
     static RUNTIME: OnceLock<Runtime> = OnceLock::new();
     RUNTIME.get_or_init(|| {
@@ -30,8 +31,8 @@ fn runtime() -> &'static Runtime {
     })
 }
 
-/// Calls the closure on a thread of its own, which it may block. Returns `None` after `limit`. Then, or when this future
-/// is dropped, the call is cancelled at its next `await`.
+/// Calls the closure on a dedicated thread, which the closure may block. Returns `None` if the call takes longer than
+/// `limit`. After that timeout, or if this future is dropped, the call is cancelled at its next `await`.
 pub(super) async fn call(check: &Check, limit: Duration) -> Option<Look> {
     let ((mut done, result), check) = (oneshot::channel(), check.clone());
     let spawned = threads::spawn_for_calls(THREAD, move || {
@@ -49,7 +50,7 @@ pub(super) async fn call(check: &Check, limit: Duration) -> Option<Look> {
             problem: format!("{check} panicked: {}", panic::caught(payload).message()),
             hint: "return `false`, `None` or an `Err` while the program is not ready; run a client that has its own runtime in `tokio::task::spawn_blocking`",
         });
-        // Fails if the call was cancelled.
+        // The send fails if the call was cancelled.
         let _ = done.send(look);
     });
     if let Err(error) = spawned {

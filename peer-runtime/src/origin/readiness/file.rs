@@ -1,4 +1,4 @@
-//! A file whose change shows that a program is ready.
+//! Detects that a program is ready by a change to a file.
 
 use std::fs::{self, Metadata};
 use std::os::fd::OwnedFd;
@@ -10,7 +10,7 @@ use rustix::fs::{Mode, OFlags};
 use crate::os::{self, processes};
 use crate::util::io_thread;
 
-/// Shows whether a file has changed.
+/// File metadata that is compared to detect whether a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Stamp {
     file: (u64, u64),
@@ -30,13 +30,14 @@ impl Stamp {
     }
 }
 
-/// The file that was there before the start.
+/// The state of a file that already existed before the program was started.
 #[derive(Debug)]
 pub(super) struct Earlier {
     stamp: Stamp,
-    /// The other processes that had it open for writing.
+    /// The ids of other processes that had the file open for writing.
     writers: Vec<u32>,
-    /// Keeps the number of a socket's inode in use: a new socket could get it, and the same coarse time.
+    /// Holds an old socket file open, so that its inode number is not reused. A new socket could otherwise get the same
+    /// number and the same coarse timestamps.
     _socket: Option<OwnedFd>,
 }
 
@@ -49,13 +50,13 @@ impl Earlier {
         if found.is_file() {
             let path = path.to_owned();
             let others = move || writers_among(processes::all().filter(|pid| *pid != std::process::id()), &path);
-            // Reading the descriptors of all processes takes a while.
+            // Use a blocking thread, because reading the descriptors of all processes is slow.
             writers = io_thread::handle().spawn_blocking(others).await.unwrap_or_default();
         }
         Some(Self { stamp: Stamp::of(&found), writers, _socket: socket })
     }
 
-    /// Why `found`, which is now at `path`, need not be the work of the new program.
+    /// Returns a reason to doubt that the new program produced the file at `path`, whose current metadata is `found`.
     pub(super) fn doubt(&self, path: &Path, found: &Metadata) -> Option<String> {
         let stamp = Stamp::of(found);
         if stamp == self.stamp {

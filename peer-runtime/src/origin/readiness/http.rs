@@ -1,4 +1,4 @@
-//! One HTTP request, whose status shows whether a program is ready.
+//! Detects that a program is ready by the response status of an HTTP request.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
@@ -12,7 +12,8 @@ use crate::protocol::wire::http::{self, Status};
 use crate::util::io_thread;
 use crate::util::timeouts::{ANSWER, Deadline};
 
-/// Connects to the first address of the server that has a listener. The error says what happened instead.
+/// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
+/// connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, request: &Request) -> Result<(SocketAddr, TcpStream), String> {
     let addresses: Vec<SocketAddr> = match &request.server {
         Server::Localhost => {
@@ -40,7 +41,7 @@ pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Status, 
     let mut received = Vec::new();
     let status = loop {
         if read(&stream, &mut received).await.map_err(|error| error.to_string())? == 0 {
-            // No more bytes can complete the line.
+            // The connection is closed, so treat the bytes received so far as a complete line.
             let status = if received.is_empty() { None } else { http::status(&[&received[..], b"\n"].concat())? };
             break status.ok_or("the server closed the connection without a status")?;
         }
@@ -52,11 +53,12 @@ pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Status, 
     Ok(status)
 }
 
-/// Reads the rest of the response. Closing the connection before would reset it, which many servers log as an error.
+/// Reads the rest of the response. Closing the connection with unread data would reset it, which many servers log as an
+/// error.
 async fn drain(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).shutdown(Shutdown::Write)?;
     while read(stream, &mut Vec::new()).await? > 0 {
-        // An endless response must not keep the I/O thread busy.
+        // Yield, so that an endless response cannot monopolize the I/O thread.
         tokio::task::yield_now().await;
     }
     Ok(())
@@ -73,7 +75,7 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Appends to `received`, and returns the number of new bytes: 0 at the end.
+/// Reads from `stream` and appends to `received`. Returns the number of new bytes, which is 0 at the end of the stream.
 async fn read(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
     loop {
         stream.readable().await?;

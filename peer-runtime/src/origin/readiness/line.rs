@@ -1,14 +1,15 @@
-//! A text in the output that shows that a program is ready.
+//! Detects that a program is ready by a text in its output.
 
 use anstream::adapter::StripBytes;
 
 use crate::os;
 
-/// Searches output that arrives in pieces, both without its escape sequences and as it is.
+/// Searches for a text in output that arrives in chunks. Both the raw output and the output without escape sequences
+/// are searched.
 pub(super) struct Search {
     text: Vec<u8>,
     strip: StripBytes,
-    /// The end of the earlier pieces, where the text may have begun.
+    /// The tail of the earlier chunks, without escape sequences. A match may begin in this tail.
     plain: Vec<u8>,
     raw: Vec<u8>,
 }
@@ -19,14 +20,14 @@ impl Search {
     }
 
     pub(super) fn is_in(&mut self, bytes: &[u8]) -> bool {
-        // Stripping is slow without optimization, and most output has no escape sequences.
+        // Skip stripping when possible: it is slow in unoptimized builds, and most output has no escape sequences.
         if self.strip == StripBytes::new() && os::find(bytes, b"\x1b").is_none() {
             self.plain.extend_from_slice(bytes);
         } else {
             self.strip.strip_next(bytes).for_each(|plain| self.plain.extend_from_slice(plain));
         }
         self.raw.extend_from_slice(bytes);
-        // `verify` refuses an empty text.
+        // `verify` has already rejected an empty search text.
         let length = self.text.len().max(1);
         [&mut self.plain, &mut self.raw].into_iter().any(|rest| {
             let is_found = os::find(rest, &self.text).is_some();

@@ -4,9 +4,9 @@ use std::pin::Pin;
 
 pub(super) enum Look {
     Ready,
-    /// What the attempt found instead.
+    /// The program is not ready yet. The string describes what the attempt found.
     NotYet(String),
-    /// Another attempt would not help.
+    /// The check has failed permanently, so another attempt would not help.
     Never {
         problem: String,
         hint: &'static str,
@@ -15,5 +15,6 @@ pub(super) enum Look {
     Ended,
 }
 
-/// Completes when no result is needed any more: the program or its scope has ended.
+/// A future that completes when the result of the check is no longer needed, because the program or its scope has
+/// ended.
 pub(super) type Interrupt<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;

@@ -1,4 +1,4 @@
-//! One run of the command whose exit status shows whether a program is ready.
+//! Runs the probe command, whose exit status shows whether a program is ready.
 
 use std::io;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::protocol::link::reader::Reader;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, GONE, KILLED, display};
 
-/// The lines of its output in an error.
+/// Number of lines of the probe's output that an error includes.
 const LINES: usize = 10;
 
-/// Waits until the command ends, or kills it after `time` or at the interrupt.
+/// Waits until the probe command exits. Kills the command after `time`, or when `interrupt` completes.
 pub(super) async fn run(
     command: &Exec,
     spawned: io::Result<Spawned>,
@@ -36,7 +36,7 @@ pub(super) async fn run(
     drop(stdin);
     let mut tail = Tail::default();
     let mut buffer = vec![0; 4 << 10];
-    // Without its output, the exit status is enough.
+    // If the probe's output cannot be read, continue without it, because the exit status is enough.
     let reader = console.and_then(|console| Reader::new(console).ok());
     let mut is_open = reader.is_some();
     let limit = Deadline::after(time);
@@ -51,16 +51,18 @@ pub(super) async fn run(
                 bytes => tail.push(&buffer[..bytes]),
             },
         }
-        // A probe that prints without pause must not keep the I/O thread busy.
+        // Yield, so that a probe that prints continuously cannot monopolize the I/O thread.
         tokio::task::yield_now().await;
     };
     if over.is_some() {
         process.kill();
     }
-    // Another user may own the process, or it may hang in the kernel.
+    // Limit the wait, because the kill has no effect if another user owns the process or if the process hangs in the
+    // kernel.
     let status = io_thread::within(Deadline::after(KILLED), process.ended()).await;
     if status.is_some() {
-        // Its descendants end with it. What they print must be read: until then, a host does not report their end.
+        // The probe's descendants are terminated with the probe. Keep reading their output, because a host does not
+        // report their exit until that output has been read.
         let drained = async {
             while is_open {
                 match read(reader.as_ref(), &mut buffer).await {
@@ -84,7 +86,8 @@ pub(super) async fn run(
     }
 }
 
-/// What to change, if another attempt to execute the probe would fail, too.
+/// Returns a hint for the user if `error` is permanent, meaning that another attempt to execute the probe would also
+/// fail.
 fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
     Some(match error.kind() {
         io::ErrorKind::NotFound => {
@@ -100,7 +103,7 @@ fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
 
 async fn read(reader: Option<&Reader>, buffer: &mut [u8]) -> usize {
     match reader {
-        // Output that cannot be read has ended.
+        // Treat a read error as the end of the output.
         Some(reader) => reader.read(buffer).await.unwrap_or_default(),
         None => 0,
     }

@@ -1,4 +1,4 @@
-//! A Unix socket whose listener shows that a program is ready.
+//! Detects that a program is ready by connecting to its Unix socket.
 
 use std::ffi::OsString;
 use std::io;
@@ -10,7 +10,7 @@ use socket2::{Domain, SockAddr, Socket, Type};
 use crate::api::options::abstract_name;
 use crate::os::ShortPath;
 
-/// Connects, and closes the connection. It never waits.
+/// Connects to the socket and closes the connection again. Never blocks.
 pub(super) fn connect(path: &Path) -> io::Result<()> {
     if let Some(name) = abstract_name(path) {
         let mut address = OsString::from("\0");
@@ -19,7 +19,8 @@ pub(super) fn connect(path: &Path) -> io::Result<()> {
     }
     match SockAddr::unix(path) {
         Ok(address) => connect_to(&address),
-        // An address has room for about 100 bytes. The server may have bound a relative path.
+        // The path exceeds the roughly 100 bytes of a socket address, so connect through a shorter path. The server may
+        // have bound the socket by a relative path.
         Err(_) => {
             let short = ShortPath::to(path)?;
             connect_to(&SockAddr::unix(short.path())?)
@@ -33,7 +34,7 @@ fn connect_to(address: &SockAddr) -> io::Result<()> {
         let socket = Socket::new(Domain::UNIX, kind, None)?;
         socket.set_nonblocking(true)?;
         match socket.connect(address) {
-            // The queue of the listener is full.
+            // `WouldBlock` means that a listener exists but its accept queue is full.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
             connected => connected,
         }

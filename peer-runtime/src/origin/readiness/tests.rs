@@ -1,4 +1,4 @@
-//! Cases that no test program can cause reliably.
+//! Unit tests for cases that a real test program cannot trigger reliably.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -10,9 +10,10 @@ use super::line::Search;
 use super::port::connect;
 use crate::util::io_thread;
 
-/// A port without a listener, which Linux may also choose as the source port of a connection.
+/// Returns a port that has no listener, and that Linux may also choose as the source port of a connection.
 fn even_port() -> SocketAddr {
-    // These sockets do not listen, since a child that another test is spawning could hold a copy of them.
+    // Bind without listening, because a child process that another test is spawning could inherit a copy of the socket
+    // and keep it open.
     let bind = |port| {
         let socket = TcpSocket::new_v4()?;
         socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
@@ -30,18 +31,18 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
     let at = even_port();
     let (done, found) = std::sync::mpsc::channel();
     io_thread::spawn(async move {
-        // More attempts than there are source ports.
+        // Make more attempts than there are source ports.
         for _ in 0..60_000 {
             match connect(None, at).await {
                 Err(error) if !error.contains("nothing listens") => {}
                 found => return done.send(found.map(drop)).unwrap(),
             }
         }
-        // No attempt had this port as its source.
+        // No attempt was given the target port as its source port.
         done.send(Err(String::new())).unwrap();
     });
     assert!(found.recv_timeout(Duration::from_secs(120)).unwrap().is_err());
-    // The probe frees the port. Other connections on this machine may hold it for a moment.
+    // The probe must have freed the port. Retry, because other connections on this machine may hold the port briefly.
     let deadline = Instant::now() + Duration::from_secs(30);
     while let Err(error) = TcpListener::bind(at) {
         assert!(Instant::now() < deadline, "{error}");

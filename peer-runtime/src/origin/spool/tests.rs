@@ -2,14 +2,14 @@ use super::*;
 use crate::origin::line_reader::{LineReader, Next, Splitter};
 use crate::util::mutex::Mutex;
 
-/// Prints numbered lines of 1,000 bytes, in pieces that end within lines. Returns the losses.
+/// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns the reported losses.
 fn print(spool: &Mutex<Spool>, numbers: Range<usize>) -> Vec<String> {
     let text: String = numbers.map(|number| format!("{number:<999}\n")).collect();
     let push = |piece| spool.lock().push(Source::Console, Duration::ZERO, piece);
     text.as_bytes().chunks(77_777).filter_map(push).map(|loss| loss.to_string()).collect()
 }
 
-/// The numbers of the lines that a reader gets, and `None` for each loss.
+/// Reads the whole spool. Returns the number of each line, and `None` for each loss.
 fn read(spool: &Mutex<Spool>) -> Vec<Option<usize>> {
     let (mut reader, mut numbers, end) = (LineReader::at(0, Splitter::default()), Vec::new(), spool.lock().end());
     loop {

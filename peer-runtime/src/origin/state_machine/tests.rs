@@ -29,7 +29,7 @@ fn running() -> StateMachine {
 }
 
 impl StateMachine {
-    /// Makes a request of a healthy process.
+    /// Sends a request to the machine, and answers the resulting examination with `Healthy`.
     fn grant(&mut self, request: Request) -> Vec<Action> {
         assert_eq!(self.handle(Event::Requested(request)), [EXAMINE]);
         self.handle(HEALTHY)
@@ -170,7 +170,7 @@ fn a_process_that_outlives_its_connection_is_killed() {
     assert_eq!(machine.end(SIGKILL).exit, Reason::ConnectionClosed);
 }
 
-/// The process here never exits and follows no request, so only the waits of the machine can end its life.
+/// The simulated process never exits and ignores all requests, so only the machine's timeouts can bring it to `End`.
 #[test]
 fn every_life_that_is_asked_to_end_ends_exactly_once() {
     for seed in 0..2_000 {

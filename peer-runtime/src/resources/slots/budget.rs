@@ -4,19 +4,19 @@ use std::thread;
 
 use crate::os;
 
-/// Nodes mostly wait, so this many share a core.
+/// Number of nodes per CPU core. Several nodes can share a core because they mostly wait.
 const PER_CORE: u64 = 4;
 
 /// How much memory a node needs, in bytes.
 const PER_NODE: u64 = 128 << 20;
 
-/// Four nodes for each core, or fewer without 128 MiB of free memory for each node.
+/// Returns four nodes per core, or fewer if there is less than 128 MiB of free memory for each node.
 pub(super) fn default_budget() -> u32 {
     let cores = thread::available_parallelism().map_or(1, |cores| u64::try_from(cores.get()).unwrap_or(1));
     budget(cores, os::available_memory())
 }
 
-/// If the memory is unknown, the cores decide.
+/// Computes the budget from cores and memory. If the amount of memory is unknown, only the cores count.
 fn budget(cores: u64, memory: Option<u64>) -> u32 {
     let by_cores = cores.saturating_mul(PER_CORE);
     let nodes = memory.map_or(by_cores, |memory| by_cores.min(memory / PER_NODE));

@@ -1,4 +1,4 @@
-//! Locks that processes share. A process can wait for any of several.
+//! File locks that are shared between processes. A process can wait until any one of several locks becomes free.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, PipeReader, PipeWriter};
@@ -36,12 +36,13 @@ impl std::os::fd::AsFd for Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Closing alone does not unlock while a child between its fork and its exec has a copy of the descriptor.
+        // Unlock explicitly. Closing the file would not release the lock while a child process between `fork` and
+        // `exec` has a copy of the descriptor.
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }
 
-/// Ends all waits for locks, from any thread.
+/// Cancels all waits for locks. It can be triggered from any thread.
 #[derive(Debug)]
 pub(super) struct Cancel {
     is_cancelled: AtomicBool,
@@ -58,7 +59,7 @@ impl Cancel {
 
     pub(super) fn cancel(&self) {
         if !self.is_cancelled.swap(true, Ordering::SeqCst) {
-            // The pipe is empty, and has a reader.
+            // This write cannot block or fail, because the pipe is empty and its read end is open.
             let _ = rustix::io::write(&self.trigger, &[0]);
         }
     }
@@ -68,9 +69,10 @@ impl Cancel {
     }
 }
 
-/// Takes `count` of these locks, and waits for those that others hold. `None` if the wait is cancelled.
+/// Acquires `count` of the locks at `paths`, waiting for other holders to release them if necessary. Returns `None` if
+/// the wait is cancelled.
 ///
-/// `patience` runs before each wait, and returns the limit of that wait.
+/// `patience` is called before each wait, and returns the time limit for that wait.
 pub(super) fn take<P: AsRef<Path>>(
     paths: &[P],
     count: usize,
@@ -86,7 +88,8 @@ pub(super) fn take<P: AsRef<Path>>(
         }
         for path in candidates {
             if locks.len() < count {
-                // The file is opened before the attempt, so that a release between the two still causes a hang-up.
+                // Open the reader before trying to lock, so that a release right after the failed attempt still causes
+                // a hang-up event on the reader.
                 let reader = open(path, File::options().read(true))?;
                 match Lock::try_take(path)? {
                     Some(lock) => locks.push(lock),
@@ -101,10 +104,11 @@ pub(super) fn take<P: AsRef<Path>>(
     }
 }
 
-/// Waits until some locks may be free, or for `limit`. Returns their paths, and stops watching them.
+/// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of the locks to retry,
+/// and removes them from `watched`.
 fn wait<'a>(watched: &mut Vec<(&'a Path, File)>, cancel: &Cancel, limit: Duration) -> io::Result<Vec<&'a Path>> {
     let mut polls = vec![PollFd::new(&cancel.event, PollFlags::IN)];
-    // A hang-up is reported without being asked for.
+    // No flags are needed, because `poll` always reports a hang-up.
     polls.extend(watched.iter().map(|(_, reader)| PollFd::new(reader, PollFlags::empty())));
     // A duration too long for `Timespec` means no limit.
     let is_late = match poll(&mut polls, Timespec::try_from(limit).ok().as_ref()) {

@@ -1,4 +1,4 @@
-//! The budget with real processes and threads.
+//! Tests the node budget with real processes and threads.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -79,7 +79,8 @@ fn the_death_of_a_holder_is_a_release() {
     holder.kill().unwrap();
     holder.wait().unwrap();
     let one = within("a slot of the dead process", move || one.join()).unwrap();
-    // A child between fork and exec has copies of all descriptors; this one keeps its copy.
+    // The second slot stays locked, because the holder's child still has a copy of its descriptor, as any child does
+    // between `fork` and `exec`.
     assert!(Lock::try_take(&slots.files[1]).unwrap().is_none());
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
@@ -88,7 +89,7 @@ fn the_death_of_a_holder_is_a_release() {
     assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
 }
 
-/// A child that a test has forked keeps the descriptor open, but not the lock.
+/// A released slot must become free even if a forked child process still has the slot's descriptor open.
 #[test]
 fn a_slot_is_free_although_its_fifo_is_open() {
     let folder = Folder::new();
@@ -146,7 +147,7 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
     let slots = Arc::new(folder.slots(3));
     let one = take(&slots, 1);
     let cancel = Arc::new(Cancel::new().unwrap());
-    // One of them waits for slots, the others for the turn.
+    // One of these threads waits for slots, and the others wait for the turn lock.
     let waiting: Vec<_> = (0..3)
         .map(|_| {
             let (slots, cancel) = (Arc::clone(&slots), Arc::clone(&cancel));
@@ -170,7 +171,7 @@ fn a_weight_is_at_least_one_and_at_most_the_budget() {
     for (weight, taken) in [(0, 1), (1, 1), (2, 2), (1000, 2)] {
         assert_eq!(take(&few, weight).locks.len(), taken, "weight {weight}");
     }
-    // The smaller budget is a part of the larger one.
+    // The slots of the smaller budget are a subset of the slots of the larger budget.
     let all = take(&few, 2);
     assert_eq!(take(&many, 2).locks.len(), 2);
     drop(all);
