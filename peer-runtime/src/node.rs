@@ -1,4 +1,4 @@
-//! Functions for a program that runs as a node: it becomes a node, reaches its origin, and stops in order.
+//! Functions for a program that runs as a node: to become a node, to reach the origin, and to stop gracefully.
 //!
 //! ```
 //! // The main of a server that can run as a node. Here it does not.
@@ -46,20 +46,20 @@ pub(crate) use boot::{Prepared, prepare};
 pub use halt::{halt, on_stop, stopping};
 pub(crate) use serve::serve_here;
 
-/// Keeps the node that the hook before main prepared, until main enters.
+/// Stores the node that was prepared before main, until main calls `enter`.
 pub(crate) fn keep(prepared: Prepared) {
     *boot::PREPARED.lock() = Some(prepared);
 }
 
-/// Whether this process was started as a node and has not entered yet.
+/// Whether this process was started as a node, but has not called `enter` yet.
 pub(crate) fn has_not_entered() -> bool {
     boot::PREPARED.lock().is_some()
 }
 
 /// Makes this process a node and reports it as started, if an origin started it as one. Otherwise does nothing.
 ///
-/// Call it in the first line of main, in an executable that is started with the option `exec`. Main continues beside
-/// the node. When main returns, the process ends. Dropping the result does nothing.
+/// Call this function in the first line of main, in an executable that is started with the option `exec`. Main
+/// continues to run concurrently with the node. When main returns, the process ends. Dropping the result does nothing.
 ///
 /// ```
 /// let _node = peer::node::enter(); // this process is not a node: nothing happens
@@ -100,7 +100,7 @@ pub fn enter_booting() -> Node {
     Node { _private: () }
 }
 
-/// The result of [`enter`], in a node and in a process that is not a node. Dropping it does nothing.
+/// The value that [`enter`] returns, whether or not this process is a node. Dropping it does nothing.
 ///
 /// ```
 /// let node: peer::node::Node = peer::node::enter_booting();
@@ -115,10 +115,10 @@ pub struct Node {
 impl Node {
     /// Reports that this node is started. Does nothing the second time, and in a process that is not a node.
     ///
-    /// A test may stop the node right after this call. So register stop hooks, call [`stopping`] or handle SIGTERM
-    /// before it. [`Shutdown::Graceful`](crate::Shutdown::Graceful) also waits for a main that does one of these right
-    /// after the call, until 500 ms after main first waits for something. The kernel can make a busy thread wait, too,
-    /// so do not rely on more than 500 ms.
+    /// A test may stop the node right after this call, so register stop hooks, call [`stopping`] or install a SIGTERM
+    /// handler first. If main does one of these just after the call instead,
+    /// [`Shutdown::Graceful`](crate::Shutdown::Graceful) still waits for it, until 500 ms after main first blocks. The
+    /// kernel can also block a busy thread, so do not rely on more than 500 ms.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();
@@ -136,7 +136,7 @@ pub fn is_node() -> bool {
     runtime::get().is_some()
 }
 
-/// The full name of this process, `name@host`, in a node and in an origin.
+/// The full name of this process, `name@host`. This works both in a node and in an origin.
 ///
 /// It corresponds to OTP's `node()`.
 ///
@@ -147,8 +147,8 @@ pub fn name() -> String {
     name::own()
 }
 
-/// The IP address at which the test and other nodes reach this process: the one that [`Peer::ip`](crate::Peer::ip)
-/// returns in its origin. It is the variable `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1.
+/// The IP address at which the test and other nodes reach this process. [`Peer::ip`](crate::Peer::ip) returns the same
+/// address in the origin. It is the value of `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1 by default.
 ///
 /// ```
 /// assert!(peer::node::ip().is_loopback());
@@ -157,7 +157,7 @@ pub fn ip() -> IpAddr {
     crate::api::ip::own()
 }
 
-/// The address of a port of this process, at its [`ip`].
+/// The socket address of `port` at the [`ip`] of this process.
 ///
 /// ```
 /// let listener = std::net::TcpListener::bind(peer::node::addr(0))?;
@@ -233,8 +233,8 @@ impl Origin {
         runtime::get().map(|node| node.spec.origin.clone()).unwrap_or_default()
     }
 
-    /// Sends `message` to a mailbox in the origin, of the scope that owns this node. If the message cannot be sent, the
-    /// console says why.
+    /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this node. If the message
+    /// cannot be sent, the console says why.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         if let Some(node) = runtime::get() {
             let encoding = if node.spec.build == os::build_id() { Encoding::Postcard } else { node.names_encoding() };
@@ -246,8 +246,8 @@ impl Origin {
     }
 }
 
-/// Forwards a message to the origin. Returns false in a process that is not a node. A `patient` caller may have to
-/// wait.
+/// Forwards a message to the origin. Returns false in a process that is not a node. If `patient` is set, the call may
+/// block until the origin has read earlier messages.
 pub(crate) fn post_up(message: &Message, patient: bool) -> bool {
     runtime::get().map(|node| node.post(message, patient)).is_some()
 }

@@ -1,4 +1,4 @@
-//! The wait at a barrier. The scope decides who takes part.
+//! The future that waits at a barrier. The scope decides who the participants are.
 
 use std::fmt;
 use std::future::Future;
@@ -16,7 +16,7 @@ use crate::util::threads;
 use crate::util::timeouts::BARRIER;
 use crate::util::truncate;
 
-/// The longest name of a barrier, in bytes. It fits into every message.
+/// The maximum length of a barrier name, in bytes. A name of this length fits within any frame limit.
 const LONGEST_NAME: usize = 256;
 
 /// Which participants must arrive.
@@ -26,14 +26,14 @@ pub(crate) enum Members {
     All,
     /// All nodes, without the origin.
     Nodes,
-    /// This many arrivals, from any of them.
+    /// This number of arrivals, from any participants.
     Count(u32),
 }
 
 /// A participant, as the scope identifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Who {
-    /// The process that calls [`BarrierGate::arrive`] itself.
+    /// The process that calls [`BarrierGate::arrive`] directly.
     Origin,
     /// The name of a peer.
     Node(Arc<str>),
@@ -56,7 +56,7 @@ pub(crate) struct Broken {
     pub(crate) why: Break,
     pub(crate) text: String,
     pub(crate) hint: Option<String>,
-    /// The node that went down, and what it wrote last.
+    /// The name of the node that went down, if that broke the barrier. `output` holds its last output.
     pub(crate) node: Option<String>,
     pub(crate) output: String,
 }
@@ -83,11 +83,11 @@ impl Broken {
     }
 }
 
-/// Receives the verdict, once.
+/// A callback that receives the verdict of a barrier wait.
 pub(crate) type AnswerFn = Box<dyn FnOnce(Verdict) + Send>;
 
 pub(crate) struct Arrival {
-    /// Unique within the process that arrives.
+    /// Identifies the arrival. The id is unique within the arriving process.
     pub(crate) id: u64,
     pub(crate) name: String,
     pub(crate) members: Members,
@@ -96,16 +96,16 @@ pub(crate) struct Arrival {
 }
 
 pub(crate) trait BarrierGate: Send + Sync {
-    /// Registers the arrival of `who`. Its answer receives the verdict.
+    /// Registers the arrival of `who`. The callback `arrival.answer` receives the verdict.
     fn arrive(&self, who: Who, arrival: Arrival);
 
     fn withdraw(&self, who: &Who, id: u64);
 }
 
-/// A wait at a barrier: a `'static` future that arrives at its first poll.
+/// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is first polled.
 ///
-/// [`peer::barrier`](crate::barrier) and [`Peer::barrier`](crate::Peer::barrier) create it. It waits 30 s, unless
-/// [`timeout`](Self::timeout) sets another limit. If it is dropped, its arrival is withdrawn.
+/// [`peer::barrier`](crate::barrier) and [`Peer::barrier`](crate::Peer::barrier) create this future. It waits up to 30
+/// s, unless [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
 ///
 /// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin
 /// and all nodes of the scope that are running or booting. So the barrier also waits for a node that starts while
@@ -113,16 +113,16 @@ pub(crate) trait BarrierGate: Send + Sync {
 /// participants must use the same setting, and each counts once.
 ///
 /// # Errors
-/// Each error is `is_barrier`. All waiting participants get the same error at once. Afterwards the name can be used
-/// again. The wait fails if:
+/// `is_barrier` is true for every error. All waiting participants get the same error at once, and the barrier name can
+/// then be used again. The wait fails if:
 /// - a participant goes down (`down_reason`), even by [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart);
-/// - the time of one participant runs out (`is_timeout`). The error lists who has arrived, who is missing, and what the
-///   missing ones are doing;
+/// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and what the missing
+///   participants are doing;
 /// - the participants disagree on who takes part. The error shows the setting of each;
 /// - the scope ends (`is_noconnection`).
 ///
-/// A single arrival fails alone if this participant already waits there, if there is no other participant, or if it
-/// takes no part.
+/// An arrival fails without affecting the others if the caller already waits at this barrier, if there is no other
+/// participant, or if the caller is not a participant.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -166,15 +166,15 @@ impl Barrier {
         Self { name: name.to_owned(), members: Members::All, timeout: BARRIER, state }
     }
 
-    /// Sets the time limit, from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED). The shortest limit of all
-    /// participants ends the wait for all.
+    /// Sets the time limit, measured from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED). As soon as one
+    /// participant times out, the wait fails for all participants.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Ends the wait after this many arrivals: of some of the nodes, or of several tasks in one node. A node that goes
-    /// down breaks the barrier only if it had arrived.
+    /// Makes the barrier open after `parties` arrivals. The arrivals may come from a subset of the nodes, or from
+    /// several tasks in one node. A node that goes down breaks the barrier only if it had already arrived.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -189,7 +189,7 @@ impl Barrier {
     /// # leader.stop().await?; _other.stop().await?; Ok(()) }
     /// ```
     pub fn parties(mut self, parties: usize) -> Self {
-        // More participants than this cannot exist.
+        // Saturating is harmless, because there cannot be more than `u32::MAX` participants.
         self.members = Members::Count(u32::try_from(parties).unwrap_or(u32::MAX));
         if parties == 0 {
             let what = "`.parties(0)`: no participant would ever arrive";
@@ -198,15 +198,15 @@ impl Barrier {
         self
     }
 
-    /// Ends the wait when all nodes have arrived, without the origin. In a group, whose nodes several tests may share,
-    /// this is the default.
+    /// Makes the barrier open when all nodes have arrived, without waiting for the origin. This is the default in a
+    /// group, where several tests may share the nodes.
     pub fn among_nodes(mut self) -> Self {
         self.members = Members::Nodes;
         self
     }
 
-    /// Arrives, and blocks the calling thread until the wait ends. Use it in functions that are not `async`. In a test
-    /// it would block the runtime of the test.
+    /// Arrives at the barrier, and blocks the calling thread until the wait ends. Use this method in functions that are
+    /// not `async`. In a test, it would block the test's runtime.
     ///
     /// # Errors
     /// The same as when the barrier is awaited.
@@ -214,7 +214,7 @@ impl Barrier {
         threads::block_on(self)
     }
 
-    /// Arrives, and returns the gate and the number of the arrival.
+    /// Registers the arrival at the gate, and returns the gate and the arrival id.
     fn arrive(&mut self, answer: AnswerFn) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let again = || Error::new(ErrorKind::Io, operation(&self.name), "it was polled after completion");
@@ -261,7 +261,7 @@ impl Future for Barrier {
         let this = &mut *self;
         if !matches!(this.state, WaitState::Waiting { .. }) {
             let (answer, verdict) = oneshot::channel();
-            // Fails if the wait was dropped.
+            // Sending fails only if the `Barrier` future was dropped.
             let (gate, id) = this.arrive(Box::new(move |passed| drop(answer.send(passed))))?;
             this.state = WaitState::Waiting { gate, id, verdict };
         }

@@ -7,12 +7,13 @@ use crate::util::threads;
 /// Blocks the calling thread until `future` completes, and returns its output. It is the synchronous form of `.await`
 /// for every future of this crate.
 ///
-/// It needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in the
-/// initializer of a static, and inside a tokio runtime. There, the other tasks of that thread wait, too. In the `Drop` of a
-/// `thread_local!`, tokio may have lost its own thread-locals; only `kill` and `stop` are sure to work there.
+/// This function needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in
+/// the initializer of a static, and inside a tokio runtime. Inside a runtime, it also blocks the other tasks of the
+/// calling thread. In the `Drop` of a `thread_local!`, tokio's own thread-locals may already be destroyed, so only
+/// `kill` and `stop` are guaranteed to work there.
 ///
-/// It is not meant for the futures of other crates. Those that need tokio's timers or sockets panic without a runtime,
-/// and can hang if this call blocks the only thread of their runtime.
+/// This function is not meant for the futures of other crates. Futures that need tokio's timers or sockets panic
+/// without a runtime, and can hang if this call blocks the only thread of their runtime.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -31,6 +32,7 @@ use crate::util::threads;
 /// # Ok(()) }
 /// ```
 pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
-    // A task that has used up its budget is woken only by its scheduler, which this call blocks.
+    // Disable tokio's cooperative budget. A task that exhausts it is woken only by its scheduler, which this call
+    // blocks.
     threads::block_on(tokio::task::unconstrained(future.into_future()))
 }

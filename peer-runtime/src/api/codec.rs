@@ -13,11 +13,11 @@ use writer::Writer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Encoding {
-    /// Between equal builds: not self-describing, so both sides must use the same type.
+    /// Used between identical builds. The format is not self-describing, so both sides must use the same type.
     Postcard,
-    /// Between different builds: self-describing, so that decoding another type fails.
+    /// Used between different builds. The format is self-describing, so decoding a value as the wrong type fails.
     MessagePack,
-    /// With nodes of Erlang.
+    /// Erlang's external term format, used with Erlang nodes.
     Term,
 }
 
@@ -41,7 +41,8 @@ impl Encoding {
     }
 }
 
-// Callers that know the encoding call these functions, so that their types are compiled for one encoding only.
+// Callers that know the encoding use the functions below directly, so that their types are compiled for that encoding
+// only.
 
 pub(crate) fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
@@ -51,7 +52,7 @@ pub(crate) fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -
     })
 }
 
-/// Encodes a value of this crate's own types.
+/// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding cannot fail.
 pub(crate) fn encoded<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     let mut out = Vec::new();
     // Encoding our own types into memory cannot fail.
@@ -72,7 +73,7 @@ pub(crate) fn from_postcard<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, 
     whole(value, bytes)
 }
 
-/// Takes a postcard value from the start of `bytes`.
+/// Decodes a postcard value from the start of `bytes`, and advances `bytes` past it.
 pub(crate) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
     let mut reader = Reader::new(bytes);
     let value = T::deserialize(&mut reader).map_err(|error| error.to_string())?;
@@ -85,12 +86,13 @@ pub(crate) fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result
     whole(value, bytes)
 }
 
-/// Whether `bytes` encode the `Err` of a `Result`, in either encoding. The first byte decides for most results.
+/// Whether `bytes` encode the `Err` variant of a `Result`, in postcard or MessagePack. For most results, checking the
+/// first byte is enough.
 pub(crate) fn is_err<T>(bytes: &[u8]) -> bool {
     (bytes.starts_with(&[1]) || bytes.starts_with(b"\x81\xa3Err"))
         && std::any::type_name::<T>().starts_with("core::result::Result<")
 }
 
 pub(crate) fn whole<T>(value: T, rest: &[u8]) -> Result<T, String> {
-    if rest.is_empty() { Ok(value) } else { Err(format!("{} bytes too many", rest.len())) }
+    if rest.is_empty() { Ok(value) } else { Err(format!("{} extra bytes follow the value", rest.len())) }
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use crate::api::options::{EnvValue, StartOptions};
 use crate::util::setting;
 
-/// The variable with the address of a process. The origin sets it for the peers on other hosts.
+/// The environment variable that holds the IP address of a process. The origin sets it for peers on other hosts.
 pub(crate) const VARIABLE: &str = "PEER_IP";
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -14,7 +14,7 @@ const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HostAddress {
     pub(crate) ip: IpAddr,
-    /// Whether 127.0.0.1 there is not that of the origin.
+    /// Whether the host has its own loopback interface, so that 127.0.0.1 on the host does not reach the origin.
     pub(crate) has_own_loopback: bool,
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn of_variable() -> Result<Option<IpAddr>, String> {
     setting::variable(VARIABLE, parse)
 }
 
-/// The address in the variable. The start of a peer refuses an invalid one.
+/// The address in `PEER_IP`, if it is set and valid. An invalid value is reported when a peer starts.
 pub(crate) fn chosen() -> Option<IpAddr> {
     of_variable().ok()?
 }
@@ -36,7 +36,7 @@ pub(crate) fn own() -> IpAddr {
     chosen().unwrap_or(LOOPBACK)
 }
 
-/// The address of a peer that is in a network, or whose option `env` changes the variable.
+/// The IP address of a peer whose option `env` changes `PEER_IP`, or that is in a test network. `None` for other peers.
 pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> {
     let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
         EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy())

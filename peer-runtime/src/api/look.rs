@@ -1,4 +1,4 @@
-//! What a closure that checks a condition can return.
+//! The return types that a closure can use to report whether a condition holds.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ pub trait Look {
     /// The value that [`eventually`](crate::eventually) returns.
     type Found;
 
-    /// Returns the value, or the text of the failed attempt.
+    /// Returns the value if the attempt succeeded, or a description of the failure otherwise.
     fn found(self) -> Result<Self::Found, String>;
 }
 

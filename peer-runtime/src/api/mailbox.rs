@@ -27,9 +27,10 @@ mod pid;
 pub use address::{Address, Recipient};
 pub(crate) use address::{ROOT, Target};
 
-/// The most messages that wait in one mailbox. After that each new one replaces the oldest, and the console reports it.
+/// The maximum number of messages queued in one mailbox. In a full mailbox, each new message replaces the oldest one,
+/// and a console note reports this.
 const ROOM: usize = 65_536;
-/// The most bytes of these messages.
+/// The maximum total payload size of the messages queued in one mailbox, in bytes.
 const BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug)]
@@ -41,7 +42,7 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    /// Encodes `message` for this target. The error says why it cannot be encoded.
+    /// Encodes `message` for the target `to`. The error says why the message cannot be encoded.
     pub(crate) fn new<M: Serialize + ?Sized>(to: Target, encoding: Encoding, message: &M) -> Result<Self, String> {
         let mut payload = Vec::new();
         encoding.append(message, &mut payload)?;
@@ -50,7 +51,8 @@ impl Message {
     }
 }
 
-/// The type that arrives for a value of type `name`: references, strings and slices arrive as owned types.
+/// The name of the type that the receiver gets for a value of type `name`. References, strings and slices arrive as
+/// owned types.
 fn owned_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
     match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
@@ -60,7 +62,7 @@ fn owned_name(name: &str) -> String {
     }
 }
 
-/// The number of this process in the addresses of its mailboxes.
+/// The random id that identifies this process in mailbox addresses.
 pub(crate) fn home() -> u128 {
     static HOME: OnceLock<u128> = OnceLock::new();
     *HOME.get_or_init(|| UnwrapErr(SysRng).random::<u128>())
@@ -78,7 +80,7 @@ pub(crate) struct Mailboxes {
 #[derive(Debug, Default)]
 struct QueueTable {
     queues: HashMap<String, Arc<Queue>>,
-    /// Why all mailboxes are closed. Those that are opened later are closed, too.
+    /// The reason why all mailboxes were closed, if they were. Mailboxes that are opened later are closed, too.
     closed: Option<String>,
 }
 
@@ -91,7 +93,7 @@ struct Queue {
 #[derive(Debug, Default)]
 struct WaitingMessages {
     messages: VecDeque<Message>,
-    /// Whether it was ever opened.
+    /// Whether the mailbox was ever opened.
     opened: bool,
     bytes: usize,
     dropped: u64,
@@ -99,7 +101,8 @@ struct WaitingMessages {
 }
 
 impl Queue {
-    /// Waits for the next message, or for the end, with its reason. Returns `None` after `timeout`.
+    /// Waits for the next message. Returns `Err` with the reason if the mailbox is closed and empty, and `None` after
+    /// `timeout`.
     async fn next(&self, timeout: Duration) -> Option<Result<Message, String>> {
         io_thread::within(Deadline::of_user(timeout), async {
             loop {
@@ -158,11 +161,12 @@ impl Mailboxes {
         }
     }
 
-    /// Puts `message` into its mailbox. The error is a note for the console: a message was dropped, or waits until its
-    /// mailbox is opened.
+    /// Puts `message` into its mailbox. The error is a console note, which says that a message was dropped, or that the
+    /// mailbox is not open yet.
     pub(crate) fn put(&self, message: Message) -> Result<(), String> {
         let name = message.to.name().to_owned();
-        // Ranks send to each other before all of them have opened their mailboxes, so these get no note.
+        // Ranks may send to each other before all have opened their mailboxes, so an early message to the root scope's
+        // mailboxes causes no console note.
         let may_be_early = matches!(message.to, Target::Address { table: ROOT, .. });
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
@@ -208,8 +212,8 @@ impl Mailboxes {
 
 /// A named receiver of messages of type `T`.
 ///
-/// All `Mailbox` values of one name in one scope receive from the same queue. A message waits until it is received,
-/// even if it arrives before the mailbox is opened.
+/// All `Mailbox` values with the same name in the same scope receive from the same queue. A message stays in the queue
+/// until it is received, even if it arrives before the mailbox is opened.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -233,7 +237,8 @@ impl<T> Mailbox<T> {
         &self.address.name
     }
 
-    /// Returns the address of this mailbox. A call or a message can carry it to any node, which can then send to it.
+    /// Returns the address of this mailbox. Pass the address to any node in a call or a message, and that node can send
+    /// to the mailbox.
     pub fn address(&self) -> Address<T> {
         self.address.clone()
     }
@@ -244,7 +249,7 @@ impl<T: DeserializeOwned> Mailbox<T> {
     ///
     /// # Errors
     /// `is_timeout` if no message arrived in time; `is_noconnection` if the scope of the mailbox has ended; `is_codec`
-    /// if the message is not a `T`. That error names both types, and only this message is lost.
+    /// if the message is not a `T`. The `is_codec` error names both types, and only the mismatched message is lost.
     pub async fn recv(&self) -> Result<T, Error> {
         self.recv_within(CALL).await
     }

@@ -1,4 +1,5 @@
-//! Records what a test has observed of a peer, and tells the test's errors from those that this crate consumes.
+//! Records what a test has observed about a peer, and distinguishes errors that reach the test from errors that this
+//! crate consumes.
 //!
 //! An error that a history records, or that the nemesis or a cleanup receives, never reaches the assertions of the test.
 //! So it is not an observation. [`is_for_test`] is the only place that decides this.
@@ -13,7 +14,7 @@ use std::time::Instant;
 use crate::api::verdict::Observation;
 use crate::util::mutex::Mutex;
 
-/// The observations of one process, each with the time of its first occurrence.
+/// The test's observations about one peer process, each with the time of its first occurrence.
 #[derive(Debug, Default)]
 pub(crate) struct Observations(Mutex<Vec<(Observation, Instant)>>);
 
@@ -25,20 +26,20 @@ impl Observations {
         }
     }
 
-    /// Those that the test had made at this time.
+    /// The observations that the test made up to and including `time`.
     pub(crate) fn until(&self, time: Instant) -> Vec<Observation> {
         self.0.lock().iter().filter(|(_, at)| *at <= time).map(|(observation, _)| *observation).collect()
     }
 }
 
-/// The code that polls a future.
+/// The kind of code that is polling the current future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Poller {
     /// The body of a test or of an init hook.
     Body,
     /// A history or the nemesis.
     Library,
-    /// Any other task or thread. It may work for either.
+    /// Any other task or thread. It may be working for the test body or for this crate.
     Unknown,
 }
 
@@ -56,7 +57,7 @@ impl Drop for Polling {
 }
 
 impl Poller {
-    /// Runs `future` as this poller.
+    /// Runs `future`, and records `self` as the thread's current poller during each poll.
     pub(crate) async fn runs<F: Future>(self, future: F) -> F::Output {
         let mut future = pin!(future);
         poll_fn(|cx| {
@@ -71,11 +72,11 @@ impl Poller {
 #[derive(Debug, Default)]
 pub(crate) struct Consumers {
     all: AtomicUsize,
-    /// Those that the body began itself, by `Client::invoke`.
+    /// The number of operations in progress that the test body began directly, with `Client::invoke`.
     of_body: AtomicUsize,
 }
 
-/// An operation that consumes errors, until this is dropped.
+/// A guard that counts an error-consuming operation as in progress until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct Consuming {
     consumers: Arc<Consumers>,
@@ -98,7 +99,7 @@ impl Drop for Consuming {
     }
 }
 
-/// Whether an error that the calling code receives now reaches the test. In doubt it does not.
+/// Whether an error that the calling code receives now will reach the test. Returns `false` if that is uncertain.
 pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
     match POLLER.get() {
         Poller::Library => false,
@@ -112,7 +113,8 @@ mod tests {
     use super::*;
     use crate::util::threads::block_on;
 
-    /// Whether an error reaches the test from the body, from a history and from a spawned task.
+    /// Whether an error reaches the test if it is received by the test body, by a history, and by a spawned task, in
+    /// that order.
     fn reaches(consumers: &Consumers) -> [bool; 3] {
         [Poller::Body, Poller::Library, Poller::Unknown].map(|by| block_on(by.runs(async { is_for_test(consumers) })))
     }

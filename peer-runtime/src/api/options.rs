@@ -1,4 +1,4 @@
-//! The start options. Those that OTP has keep their names.
+//! The start options. Options that also exist in OTP keep their OTP names.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -33,15 +33,16 @@ pub use ready::Ready;
 pub(crate) use ready::Url;
 pub(crate) use ready::{Check, ReadyCondition, Request, Server, abstract_name};
 
-/// The function of `post_process_args`. It receives all arguments after the executable, and returns those to use.
+/// The callback of the option `post_process_args`. It receives all arguments after the executable, and returns the
+/// arguments to use.
 pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync>;
 
-/// The options of a start. Each has a default, and a method with its name sets it.
+/// The options for starting a peer. Each option has a default, and a setter method of the same name.
 ///
-/// Mirrors OTP's `start_options()`. Departures: without `connection` the control connection is standard I/O, and a peer
-/// always has a name: by default a [random one](crate::random_name).
+/// Mirrors OTP's `start_options()`, with two differences: the default control connection is standard I/O, and a peer
+/// always has a name, by default a [random one](crate::random_name).
 ///
-/// The start checks the options before it spawns anything. An invalid option fails it with `is_bad_option`.
+/// The options are validated before anything is spawned. If an option is invalid, the start fails with `is_bad_option`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -74,9 +75,9 @@ pub struct StartOptions {
     pub(crate) connection: Connection,
     pub(crate) args: Vec<OsString>,
     pub(crate) env: Vec<(OsString, EnvValue)>,
-    /// The peer inherits no variable. Only a `Command` sets this.
+    /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
     pub(crate) clears_env: bool,
-    /// The start refuses this setting of the `Command` that the options were made from.
+    /// A setting of the original `Command` that peers do not support. If there is one, the start fails.
     pub(crate) unsupported: Option<command::Unsupported>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
@@ -90,11 +91,14 @@ pub struct StartOptions {
     pub(crate) input: Input,
     pub(crate) separate_stderr: bool,
     pub(crate) frame_limit: Option<usize>,
-    /// The switches that were set to `false`. A restart keeps a switch that is only left out.
+    /// The boolean options that were explicitly set to `false`. A restart treats an omitted option as unchanged, so the
+    /// two cases must be distinguishable.
     pub(crate) turned_off: Vec<&'static str>,
-    /// Distinguishes the peers of this process. The start sets it, and restarts keep it.
+    /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
+    /// restarts.
     pub(crate) serial: u64,
-    /// What the source of the test calls the peer. Only the harness sets it, and the start takes it out.
+    /// The name that the test's source code uses for the peer. Only the harness sets it, and the start removes it from
+    /// the options.
     pub(crate) label: Option<Arc<str>>,
 }
 
@@ -120,8 +124,9 @@ impl StartOptions {
         self
     }
 
-    /// Sets the part of the name after `@`, in place of the name of this machine. It is only a label and selects no
-    /// machine. Without `name`, the node takes the name part of its origin. OTP's `host`.
+    /// Sets the part of the node name after `@`, which is otherwise the name of this machine. The value is only a label
+    /// and does not select a machine. If `name` is not set, the node uses the part before `@` of its origin's name.
+    /// OTP's `host`.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.host = Some(host.into());
         self
@@ -136,8 +141,8 @@ impl StartOptions {
         self
     }
 
-    /// Sets what a crash of this linked peer means for a test that passes without noticing it. Default: the test's
-    /// argument `crashes`. OTP has no such option.
+    /// Sets what happens if this linked peer crashes and the test passes without noticing. Default: the test's
+    /// `crashes` argument. OTP has no such option.
     pub fn crashes(mut self, crashes: Crashes) -> Self {
         self.crashes = Some(crashes);
         self
@@ -150,10 +155,11 @@ impl StartOptions {
         self
     }
 
-    /// Starts the peer on another host: behind `ssh`, in a container, in a job. Default: this machine, or a host of the
-    /// variable `PEER_PLACEMENT`. In OTP, `exec` does a part of this.
+    /// Starts the peer on another host: over `ssh`, in a container, or in a batch job. Default: this machine, or a host
+    /// listed in the variable `PEER_PLACEMENT`. In OTP, `exec` covers part of this.
     ///
-    /// Needs the feature `hosts`. The start fails with `is_boot_failed` without it, or if the host cannot be reached.
+    /// Needs the feature `hosts`. The start fails with `is_boot_failed` if the feature is disabled, or if the host
+    /// cannot be reached.
     ///
     /// See [`Host`] for an example.
     pub fn on(mut self, host: Host) -> Self {
@@ -161,8 +167,8 @@ impl StartOptions {
         self
     }
 
-    /// Starts the peer at this endpoint of a network or, with `None`, outside of any. Default: a new endpoint, if its
-    /// scope has a network. Needs the feature `faults`. OTP has no such option.
+    /// Starts the peer at this endpoint of a test network. `None` starts it outside any test network. Default: a new
+    /// endpoint, if the peer's scope has a network. Needs the feature `faults`. OTP has no such option.
     ///
     /// See [`Endpoint`] for an example.
     #[cfg(feature = "faults")]
@@ -171,11 +177,12 @@ impl StartOptions {
         self
     }
 
-    /// Starts another executable as a node, in place of the origin's own: a path or a name in `PATH`, or a pair of that
-    /// and leading arguments, such as `("ssh", ["host", "mydb"])`. OTP's `exec`.
+    /// Starts another executable as the node, instead of the origin's own executable. Pass a path, a name in `PATH`, or
+    /// a pair of a program and its leading arguments, such as `("ssh", ["host", "mydb"])`. OTP's `exec`.
     ///
-    /// The `main` of that executable calls [`node::enter`](crate::node::enter), and runs beside the node. The `main` of
-    /// a test executable never runs in a node, not even behind a prefix such as `("env", ["-i", path])`.
+    /// The `main` of that executable must call [`node::enter`](crate::node::enter), and then runs concurrently with the
+    /// node. The `main` of a test executable never runs in a node, even if a wrapper command such as `("env", ["-i",
+    /// path])` starts it.
     ///
     /// The start fails with `is_boot_failed` if the executable cannot run or does not become a node.
     ///
@@ -202,11 +209,12 @@ impl StartOptions {
         self
     }
 
-    /// Starts the program of [`exec`](Self::exec) as it was in another release: a tag, a branch or a commit of the git
-    /// repository of this package. `"self"` is the program as it is, and the default. Mirrors the release of OTP's `?CT_PEER`.
+    /// Starts another release of the [`exec`](Self::exec) program, given as a tag, a branch or a commit in this
+    /// package's git repository. The default, `"self"`, is the current version of the program. Mirrors the release
+    /// argument of OTP's `?CT_PEER`.
     ///
-    /// For a node of Erlang, it is a release of OTP, such as `"27"`. The node runs the first `erl` in `PATH` that has this
-    /// release. If there is none, the start fails with `is_not_available`.
+    /// For an Erlang node, the value is an OTP release, such as `"27"`. The node runs the first `erl` in `PATH` that
+    /// has this release. If there is none, the start fails with `is_not_available`.
     ///
     /// The first start builds the program with cargo, which may take longer than the time limit of a test. Later starts
     /// find it in the target directory. Call functions of another release with [`apply`](crate::Peer::apply).
@@ -228,13 +236,13 @@ impl StartOptions {
         self
     }
 
-    /// Starts a program that is not a node: a path or a name in `PATH`, or a pair of that and leading arguments. It is
-    /// linked to the scope like a node, and has a console, a state and an exit status. It takes no calls. A prefix must
-    /// become the program: `("setpriv", ["--reuid=nobody", "postgres"])`, `("sh", ["-c", "exec ..."])`. OTP has no such
-    /// option.
+    /// Starts a program that is not a node. Pass a path, a name in `PATH`, or a pair of a program and its leading
+    /// arguments. Like a node, the program is linked to the scope, and has a console, a state and an exit status. It
+    /// accepts no calls. A wrapper command must replace itself with the program, as `("setpriv", ["--reuid=nobody",
+    /// "postgres"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
-    /// [`ready`](Self::ready) sets when it counts as started. [`stop`](crate::Peer::stop) ends it by SIGTERM; see
-    /// [`Shutdown`].
+    /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
+    /// with SIGTERM; see [`Shutdown`].
     ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready. It fails with
     /// `is_bad_option` if an option is set that only nodes have: `exec`, `connection`, `detached`, `frame_limit`.
@@ -245,13 +253,14 @@ impl StartOptions {
         self
     }
 
-    /// Does what [`program`](Self::program) does.
+    /// An alias of [`program`](Self::program).
     #[deprecated = "write `program`"]
     pub fn foreign(self, program: impl Into<Exec>) -> Self {
         self.program(program)
     }
 
-    /// Starts a node of Erlang or Elixir instead of one of Rust. Needs the feature `erlang`. In OTP, every peer is one.
+    /// Starts an Erlang or Elixir node instead of a Rust node. Needs the feature `erlang`. In OTP, every peer is an
+    /// Erlang node.
     ///
     /// See [`Erlang`] for an example.
     #[cfg(feature = "erlang")]
@@ -262,7 +271,8 @@ impl StartOptions {
 
     /// Sets when a [`program`](Self::program) counts as started. Default: [`Ready::Spawned`]. OTP has no such option.
     ///
-    /// A server of [`exec`](Self::exec) counts as started when it has reported so and this condition holds.
+    /// A server started with [`exec`](Self::exec) counts as started once it has reported itself as started and this
+    /// condition holds.
     pub fn ready(mut self, ready: Ready) -> Self {
         self.ready = Some(ready);
         self
@@ -287,8 +297,8 @@ impl StartOptions {
         self
     }
 
-    /// Changes the arguments of [`args`](Self::args) and [`arg`](Self::arg) that are set so far. Use it to remove or
-    /// replace an argument for [`Peer::restart_with`](crate::Peer::restart_with). OTP has no such function.
+    /// Edits the arguments that [`args`](Self::args) and [`arg`](Self::arg) have set so far. Use this method to remove
+    /// or replace an argument for [`Peer::restart_with`](crate::Peer::restart_with). OTP has no such function.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -324,9 +334,10 @@ impl StartOptions {
         self
     }
 
-    /// Sets the working directory of the peer, relative to that of the origin at the start. The paths of `exec` and
-    /// `program` stay relative to the origin's directory. Default: the origin's directory. OTP has no such option; the
-    /// name is that of [`Command::current_dir`](std::process::Command::current_dir).
+    /// Sets the working directory of the peer. A relative path is resolved against the origin's working directory when
+    /// the peer starts. The paths in `exec` and `program` stay relative to the origin's directory. Default: the
+    /// origin's directory. OTP has no such option; it is named after
+    /// [`Command::current_dir`](std::process::Command::current_dir).
     ///
     /// Like [`env`](Self::env), it is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
     pub fn current_dir(mut self, directory: impl Into<PathBuf>) -> Self {
@@ -334,10 +345,10 @@ impl StartOptions {
         self
     }
 
-    /// Gives the peer a working directory of its own: `<priv_dir>/<name>`, in the [`priv_dir`](crate::priv_dir) of its
-    /// scope. In the node, `priv_dir` returns this directory. The first start creates it, and a
-    /// [`restart`](crate::Peer::restart) keeps its files. It is removed or kept together with that of the scope.
-    /// Default: `false`. OTP has no such option.
+    /// Gives the peer its own working directory, `<priv_dir>/<name>`, inside the [`priv_dir`](crate::priv_dir) of its
+    /// scope. In the node, `priv_dir` returns this directory. The first start creates the directory, and a
+    /// [`restart`](crate::Peer::restart) keeps its files. The directory is removed or kept together with the scope's
+    /// directory. Default: `false`. OTP has no such option.
     ///
     /// Like [`env`](Self::env), it is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
     pub fn own_dir(mut self, own_dir: bool) -> Self {
@@ -356,17 +367,17 @@ impl StartOptions {
         self
     }
 
-    /// Lets the test fill the peer's disk. Implies [`disk`](Self::disk). Every `write` of the peer then waits for the
-    /// origin, also one to a socket. Default: `false`. OTP has no such option.
+    /// Lets the test fill the peer's disk. Implies [`disk`](Self::disk). Every `write` system call of the peer then
+    /// waits for the origin, even a write to a socket. Default: `false`. OTP has no such option.
     pub fn fillable(mut self, fillable: bool) -> Self {
         self.fillable = fillable;
         self.turned_off.extend((!fillable).then_some("fillable"));
         self
     }
 
-    /// Copies files and directories of this machine into the peer's own directory, before its first start. Each keeps its
-    /// name. A file that is already there is never overwritten; if it differs, the console says so.
-    /// Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
+    /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
+    /// their names. An existing file is never overwritten; if its content differs, the console shows a note. Needs
+    /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -398,16 +409,16 @@ impl StartOptions {
         self
     }
 
-    /// Sets whether the node is detached from the terminal of the origin. With `false`, the node reads from and writes
-    /// to the terminal, and the origin does not get its output. This needs a TCP connection. Default: `true`. The
-    /// `-detached` of OTP's `connection()`.
+    /// Sets whether the node is detached from the origin's terminal. With `false`, the node reads from and writes to
+    /// the terminal, the origin does not get its output, and the control connection must be TCP. Default: `true`.
+    /// Corresponds to `-detached` in OTP's `connection()`.
     pub fn detached(mut self, detached: bool) -> Self {
         self.detached = Some(detached);
         self
     }
 
-    /// Sets a function that changes the whole command line after the executable. A prefix that passes it to a shell
-    /// needs this for quoting. Default: none. OTP's `post_process_args`.
+    /// Sets a function that rewrites all command line arguments after the executable. Use it to quote the arguments if
+    /// a wrapper command passes them to a shell. Default: none. OTP's `post_process_args`.
     pub fn post_process_args(mut self, post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static) -> Self {
         self.post_process_args = Some(Arc::new(post));
         self
@@ -439,8 +450,8 @@ impl StartOptions {
         self
     }
 
-    /// Sets the largest message on the control connection, in bytes, for both directions: 4096 to 4294967295. Default:
-    /// 64 MiB. OTP has no such option.
+    /// Sets the maximum size of a message on the control connection, in both directions. The valid range is 4096 to
+    /// 4294967295 bytes. Default: 64 MiB. OTP has no such option.
     ///
     /// A larger message fails with `is_too_large`.
     pub fn frame_limit(mut self, bytes: usize) -> Self {
@@ -448,13 +459,13 @@ impl StartOptions {
         self
     }
 
-    /// All changes of the origin's environment, in order.
+    /// The ordered list of changes that turn the origin's environment into the peer's environment.
     pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
         let inherited = self.clears_env.then(std::env::vars_os).into_iter().flatten();
         inherited.map(|(name, _)| (name, EnvValue::Remove)).chain(self.env.iter().cloned()).collect()
     }
 
-    /// Rejects what the `Command` of these options has, and a peer cannot have.
+    /// Rejects the settings of the original `Command` that a peer does not support.
     fn verify_command(&self) -> Result<(), Error> {
         if let Some(command::Unsupported { what, hint }) = self.unsupported {
             return Err(Error::bad_option(format!("the `Command` has {what}, which a peer cannot have")).hint(hint));
@@ -511,8 +522,8 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | `uid`, `gid`, `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
-/// Only the `Debug` output of a `Command` shows `env_clear`, the standard streams, `uid`, `gid` and `arg0`, so `peer`
-/// reads them there. For tokio's `Command`, pass `command.as_std()`.
+/// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so `peer`
+/// reads them from that output. For tokio's `Command`, pass `command.as_std()`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -555,7 +566,7 @@ impl From<Command> for StartOptions {
 impl fmt::Display for StartOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let defaults = Self::default();
-        // Shows only the names, since values may be secrets.
+        // Show only the variable names, since the values may be secrets.
         let env = self.env.iter().map(|(key, value)| match value {
             EnvValue::Remove => format!("-{}", key.display()),
             EnvValue::Set(_) => key.display().to_string(),

@@ -1,6 +1,6 @@
 //! The events that a control process, or a node, reports to its owner.
 //!
-//! The modules `origin` and `node` do not know scopes. They know only these traits.
+//! The modules `origin` and `node` do not depend on scopes. They reach their owner only through these traits.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,39 +14,40 @@ use crate::diag::fault_band::FaultBand;
 use crate::diag::leak::Leak;
 use crate::diag::reason::Reason;
 
-/// Receives the events of peers or, in a node, of the node itself.
+/// Receives events about peers. In a node, it receives events about the node itself.
 pub(crate) trait PeerEvents: Send + Sync {
     fn event(&self, name: &str, event: PeerEvent<'_>);
 }
 
 pub(crate) enum PeerEvent<'a> {
-    /// It is about to start, and has this label.
+    /// The peer is about to start, and has this label.
     Labelled(&'a Arc<str>),
-    /// It printed these bytes.
+    /// The peer printed these bytes.
     Console(&'a [u8]),
-    /// It prints nothing more.
+    /// The peer's output has ended.
     ConsoleEnd,
-    /// A line for its console.
+    /// A note to add to the peer's console.
     Note(&'a str),
-    /// A line for its console about a fault that the test has injected.
+    /// A note for the peer's console about a fault that the test has injected.
     Fault(&'a str),
-    /// It sent a message; in a node, the origin sent one to it.
+    /// The peer sent this message. In a node, the event means that the origin sent the message to the node.
     Message(Message),
-    /// The test has injected a fault that lasts.
+    /// The test has injected a fault that lasts for a period of time, such as a partition.
     Band(&'a FaultBand),
-    /// It leaked a process. Its console already says so.
+    /// The peer leaked a process. The leak is already noted on the peer's console.
     Leaked(Leak),
-    /// It is linked, and ended unexpectedly.
+    /// The peer is linked, and exited unexpectedly.
     Exited(Arc<UnexpectedExit>),
-    /// It is not linked, and has crashed.
+    /// The peer is not linked, and has crashed.
     UnlinkedCrash(Arc<UnexpectedExit>),
-    /// A caller received a panic from this location.
+    /// A call to the peer returned a panic that happened at this source location.
     PanicReceived(&'a str),
-    /// It is linked with `PeerDown::Crash`, and ended unexpectedly. The text is a report about it.
+    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. `report` describes the exit.
     Crashed { report: String, at: Instant, is_trap: bool },
-    /// Something may make a pass prove less than it seems to.
+    /// A reason why the test may prove less than it seems to, even if it passes.
     Caveat(Caveat),
-    /// It is down: its full name, the reason and its last output. A barrier that breaks adds to `observations`.
+    /// The peer is down. The fields hold its full name, the reason and its last output. If this breaks a barrier, an
+    /// observation is added to `observations`.
     Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
 }
 

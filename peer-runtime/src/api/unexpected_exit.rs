@@ -1,4 +1,4 @@
-//! The record of a process that ended without a request, or failed while it was stopping.
+//! The record of a process that exited without being asked to, or that failed while it was stopping.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use crate::api::options::Crashes;
 use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
 use crate::diag::location::Location;
 
-/// The end of a peer that the test did not request, or not in this way.
+/// A peer exit that the test did not request, or that did not happen in the way that the test requested.
 #[derive(Debug)]
 pub(crate) struct UnexpectedExit {
     /// The name of the peer.
     pub(crate) node: String,
     pub(crate) ending: Ending,
-    /// The part of its last output that explains the end.
+    /// The part of the peer's last output that explains the exit.
     pub(crate) explanation: Option<String>,
-    /// The location of the panic or the crash that ended it, which `explanation` names.
+    /// The source location of the fatal panic or crash. `explanation` mentions the same location.
     pub(crate) location: Option<Location>,
-    /// When the process began to end.
+    /// When the process began to exit.
     pub(crate) at: Instant,
     pub(crate) is_tool: bool,
     /// The policy for crashes, if the options of the peer set one.
@@ -28,7 +28,8 @@ pub(crate) struct UnexpectedExit {
 }
 
 impl UnexpectedExit {
-    /// The verdict from the observations so far. `default` is the policy of the test.
+    /// Judges the exit from the observations so far. `default` is the test's crash policy, which applies if the peer
+    /// has none.
     pub(crate) fn verdict(&self, is_late: bool, default: Crashes) -> Verdict {
         let (observed, policy) = (&self.observations.until(Instant::now()), self.policy.unwrap_or(default));
         verdict::judge(Facts { ending: &self.ending, is_tool: self.is_tool, is_late, observed, policy })
@@ -42,7 +43,7 @@ impl UnexpectedExit {
         self.ending.cause() == Cause::FailedStop
     }
 
-    /// Says in one line how it ended, without the name of the node: `went down: exit status 3`.
+    /// Describes the exit in one line, without the node name: `went down: exit status 3`.
     pub(crate) fn what_happened(&self) -> String {
         let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
         format!("{what}: {}", self.ending.exit.explained(self.explanation.as_deref()))

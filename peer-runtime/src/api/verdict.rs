@@ -1,4 +1,4 @@
-//! Decides what the end of a peer means for its test.
+//! Decides how a peer's exit affects the result of its test.
 //!
 //! [`judge`] is the only place that decides this, and it reads only recorded facts. The book has the same rules as a
 //! table, in `docs/src/crashes.md`.
@@ -8,21 +8,22 @@ use std::time::Duration;
 use crate::api::options::{Crashes, Signal};
 use crate::diag::reason::Reason;
 
-/// The end of a process by SIGKILL.
+/// The exit reason of a process that SIGKILL killed.
 pub(crate) const KILLED: Reason = Reason::Killed(9);
 
-/// How a process may end after a request to stop gracefully, which may be SIGTERM.
+/// The exit reasons that count as success after a graceful stop request. The request itself may be SIGTERM.
 const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Exited(128 + 15)];
 
-/// How a process ended, and what had been requested of it.
+/// How a process exited, together with the signals, kill or stop that were requested before.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ending {
-    /// The exit status, or the failure for which the origin gave the process up.
+    /// The exit status, or the failure that made the origin give up on the process.
     pub(crate) exit: Reason,
     pub(crate) requests: Requests,
 }
 
-/// The requests that reached a process before it began to end. A later request is not recorded, so it excuses nothing.
+/// The requests that reached a process before it began to exit. Later requests are not recorded, so they cannot excuse
+/// a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
     /// The signals that the test sent, each once.
@@ -32,27 +33,27 @@ pub(crate) struct Requests {
     pub(crate) stop: Option<StopRequest>,
 }
 
-/// A stop by the test, or by the end of the scope.
+/// A request to stop a peer, made by the test or because the scope ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StopRequest {
     /// `Reason::Stopped` or `Reason::ScopeEnded`.
     pub(crate) why: Reason,
     /// Whether the process must end successfully and in time.
     pub(crate) must_succeed: bool,
-    /// Whether the node announced that it follows the request by calling `exit`.
+    /// Whether the node announced that it is calling `exit` in response to the request.
     pub(crate) has_halted: bool,
-    /// The time that the process had, if it was killed afterwards.
+    /// The time limit that the process exceeded, if it was killed for not stopping in time.
     pub(crate) exceeded: Option<Duration>,
 }
 
-/// What ended a process.
+/// The cause of a process exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     Requested,
-    /// It exited with status 0, without a request.
+    /// The process exited with status 0 without being asked to.
     Finished,
     Crash,
-    /// It was asked to stop, and failed while it did so.
+    /// The process was asked to stop, and failed while stopping.
     FailedStop,
 }
 
@@ -60,18 +61,19 @@ impl Ending {
     pub(crate) fn cause(&self) -> Cause {
         match (&self.requests.stop, &self.exit) {
             _ if self.is_by_kill() || self.is_by_signal() => Cause::Requested,
-            // The origin has stopped a program whose readiness probe cannot run.
+            // The origin itself stopped the program, because its readiness probe cannot run.
             (_, Reason::Stopped) => Cause::Requested,
             (None, Reason::Exited(0)) => Cause::Finished,
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
-            // A halt runs the destructors of C libraries beside the threads that use them, which is no fault of the server.
+            // A trap after a halt is not the server's fault: `exit` runs the destructors of C libraries while other
+            // threads still use those libraries.
             (Some(stop), exit) if exit.is_trap() && !stop.has_halted => Cause::FailedStop,
             (Some(stop), exit) if stop.must_succeed && !GRACEFUL.contains(exit) => Cause::FailedStop,
             (Some(_), _) => Cause::Requested,
         }
     }
 
-    /// The reason that the state of the peer shows.
+    /// The reason to report in the peer's `Down` state.
     pub(crate) fn reason(&self) -> &Reason {
         match &self.requests.stop {
             Some(stop) if !self.is_by_kill() && !matches!(self.exit, Reason::HostLost(_)) => &stop.why,
@@ -88,11 +90,11 @@ impl Ending {
             let number = signal.native().as_raw();
             match self.exit {
                 Reason::Killed(by) => by == number,
-                // The process caught a signal that asks it to end.
+                // The process handled a termination signal, and exited by itself.
                 Reason::Exited(0) | Reason::ConnectionClosed => {
                     matches!(signal, Signal::Int | Signal::Quit | Signal::Term)
                 }
-                // A shell reports a signal in this way.
+                // A shell reports death by a signal as exit status 128 plus the signal number.
                 Reason::Exited(status) => status == 128 + number,
                 _ => false,
             }
@@ -100,13 +102,13 @@ impl Ending {
     }
 }
 
-/// Something that the test's own code received from a peer. Stopping, killing, signalling, pausing, restarting and
-/// writing to a peer are not in this list, whatever they return.
+/// Information about a peer that the test's own code has received. Stopping, killing, signalling, pausing, restarting
+/// and writing to a peer do not count as observations, whatever they return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Observation {
     /// `gone()` or `state()` returned why the peer is down.
     Reason,
-    /// `exit_status()` was called after the end.
+    /// The test called `exit_status()` after the peer had exited.
     ExitStatus,
     /// The test read the output of the peer, or ended its input.
     Output,
@@ -114,34 +116,34 @@ pub(crate) enum Observation {
     Error,
 }
 
-/// Everything that decides the verdict on the end of one process.
+/// All facts that determine the verdict on one process exit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts<'a> {
     pub(crate) ending: &'a Ending,
-    /// Whether the peer is a program without `ready`, whose exit status is a result.
+    /// Whether the peer is a tool: a program without `ready`, whose exit status is a result for the test to read.
     pub(crate) is_tool: bool,
-    /// Whether the process began to end when its scope was ending already.
+    /// Whether the process began to exit after its scope had started to end.
     pub(crate) is_late: bool,
     pub(crate) observed: &'a [Observation],
     pub(crate) policy: Crashes,
 }
 
-/// What the end of a peer means for a test that otherwise passes.
+/// How a peer's exit affects a test that otherwise passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     NoCrash,
-    /// The test has read the crash from the peer.
+    /// The test has read the exit reason or the exit status, so it knows about the crash.
     Expected,
-    /// Only a failed call or wait excuses the crash. The test passes, and prints a line.
+    /// The test saw the crash only as a failed call or wait. The test passes, and prints a line about the crash.
     Excused,
-    /// The policy lets the test pass without a line.
+    /// The crash policy lets the test pass without reporting the crash.
     Ignored,
-    /// The policy lets the test pass with a line.
+    /// The crash policy lets the test pass, but a line reports the crash.
     Reported,
     Fails,
 }
 
-/// Applies the first rule that fits.
+/// Decides the verdict on an exit. The first matching rule wins.
 pub(crate) fn judge(facts: Facts<'_>) -> Verdict {
     let Facts { ending, is_tool, is_late, observed, policy } = facts;
     let (cause, has) = (ending.cause(), |observation| observed.contains(&observation));
@@ -151,7 +153,8 @@ pub(crate) fn judge(facts: Facts<'_>) -> Verdict {
         _ if is_late && !ending.exit.is_trap() => Verdict::NoCrash,
         _ if is_tool && has(Observation::Output) && matches!(ending.exit, Reason::Exited(_)) => Verdict::NoCrash,
         _ if has(Observation::ExitStatus) => Verdict::Expected,
-        // After a failed stop, the reason says only that the peer was stopped.
+        // Reading the reason does not excuse a failed stop, because the reason then says only that the peer was
+        // stopped.
         Cause::Crash if has(Observation::Reason) => Verdict::Expected,
         _ if policy == Crashes::Ignore => Verdict::Ignored,
         Cause::Crash if has(Observation::Error) => Verdict::Excused,

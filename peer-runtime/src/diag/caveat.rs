@@ -1,7 +1,7 @@
-//! Reasons why a pass proves less than it seems to. A passing test prints a line for each.
+//! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line for each caveat.
 //!
-//! Code that begins something which may test nothing raises a [`Caveat`] at once, and withdraws it when the test has
-//! happened. So an early return or a dropped future cannot lose the line.
+//! Code that starts something that may have no effect, such as a fault, raises a [`Caveat`] immediately, and withdraws
+//! it once the effect has occurred. This way, an early return or a dropped future cannot lose the caveat.
 
 #![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "most caveats are about faults"))]
 
@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::display;
 
-/// How many different caveats a test prints.
+/// The maximum number of caveat lines that a test prints.
 const SHOWN: usize = 12;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,32 +25,33 @@ pub(crate) enum Doubt {
     FaultNotRun(String),
     /// This node ended with status 0 while the nemesis ran.
     NodeLeft(String),
-    /// This network fault met no frame.
+    /// This network fault did not affect any frame.
     NoTraffic(String),
-    /// The network lost this many frames without a fault.
+    /// The network lost this many frames through overload, not through an injected fault.
     Overload { frames: u64, are_buffers_full: bool },
-    /// This fault of a disk met no sync.
+    /// This disk fault did not affect any sync call.
     NoSync(String),
-    /// This fault of a disk refused no write.
+    /// This disk fault did not make any write fail.
     NoWrite(String),
     /// A power loss found no file in the directory of this node.
     NoFile(String),
-    /// No node had synced a file in its directory before any power loss of the nemesis.
+    /// The nemesis injected power losses, but no node had synced a file in its directory before any of them.
     NothingSynced,
-    /// A power loss did not reach a file that the node syncs outside its directory.
+    /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
     FileOutside { node: String, path: PathBuf },
     /// A power loss left a file alone, since the node writes it synchronously.
     ExemptFile { node: String, path: PathBuf },
-    /// A restart was given another file than before, but `files` overwrites nothing.
+    /// A restart passed a changed file in the option `files`. The file was not copied, because `files` never
+    /// overwrites.
     FileNotCopied { node: String, path: PathBuf },
-    /// A stop needed SIGKILL.
+    /// A node did not stop when asked, and was killed with SIGKILL.
     Killed { node: String, why: Escalation },
 }
 
-/// Why a stop needs SIGKILL.
+/// The reason why a stop was escalated to SIGKILL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Escalation {
-    /// It has taken longer than this.
+    /// The stop took longer than this time limit.
     Overdue(Duration),
     Suspended,
     ScopeDeadline,
@@ -61,7 +62,7 @@ impl fmt::Display for Escalation {
         match self {
             Self::Overdue(grace) => write!(f, "did not stop within {}", display(*grace)),
             Self::Suspended => f.write_str("did not run, because a signal such as SIGSTOP had stopped it"),
-            Self::ScopeDeadline => f.write_str("did not stop in the time that the end of its test or group allows"),
+            Self::ScopeDeadline => f.write_str("did not stop within the cleanup time limit of its test or group"),
         }
     }
 }
@@ -97,7 +98,7 @@ impl fmt::Display for Doubt {
             Self::FileNotCopied { node, path } => {
                 write!(
                     f,
-                    "`{node}` restarted without the new {path:?}, since `files` replaces nothing; write it into its `priv_dir()`"
+                    "`{node}` restarted without the new {path:?}, since `files` never overwrites; write the file into the node's `priv_dir()`"
                 )
             }
             Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
@@ -105,7 +106,7 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// A doubt that stands until it is withdrawn. Clones refer to the same caveat.
+/// A doubt about a test that is reported unless it is withdrawn. Clones refer to the same caveat.
 #[derive(Clone, Debug)]
 pub(crate) struct Caveat(Arc<(Doubt, AtomicBool)>);
 
@@ -130,7 +131,7 @@ pub(crate) struct Caveats(Mutex<Vec<Caveat>>);
 impl Caveats {
     pub(crate) fn add(&self, caveat: Caveat) {
         let mut all = self.0.lock();
-        // Only when the list would grow, so that adding many caveats takes linear time.
+        // Remove withdrawn caveats only when the vector is full, so that adding many caveats takes linear time.
         if all.len() == all.capacity() {
             all.retain(|caveat| caveat.standing().is_some());
         }
@@ -143,7 +144,7 @@ impl Caveats {
         caveat
     }
 
-    /// Takes the caveats that stand, and returns a line for each different one.
+    /// Removes all caveats, and returns one line for each distinct caveat that was not withdrawn.
     pub(crate) fn take_lines(&self) -> Vec<String> {
         let all = std::mem::take(&mut *self.0.lock());
         let mut seen = std::collections::HashSet::new();

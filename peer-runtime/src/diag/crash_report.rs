@@ -1,18 +1,18 @@
-//! Where a process was when it crashed.
+//! The report of where in its code a process crashed.
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::diag::location::Location;
 
-/// Where a process was when it crashed. A relay sends it as the last part of a message.
+/// Describes where in its code a process crashed. A relay sends this report as the last part of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CrashReport {
-    /// Says where the user's code was, or gives another explanation.
+    /// The location of the crash in the user's code, as text, or another explanation of the crash.
     pub(crate) place: Option<String>,
-    /// What a crash dump has besides.
+    /// Additional details for the crash dump.
     pub(crate) details: String,
     pub(crate) is_overflow: bool,
-    /// The source location that `place` names. The message of an older relay ends before this field.
+    /// The source location that `place` mentions. An older relay does not send this field.
     #[serde(deserialize_with = "unless_absent")]
     pub(crate) location: Option<Location>,
 }

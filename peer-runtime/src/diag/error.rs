@@ -1,4 +1,4 @@
-//! The error of all operations. Its text is for people, and its methods are for programs.
+//! The error type of all operations. Its text is meant for people, and programs should use its methods.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,9 +23,9 @@ pub(crate) use spawn_problem::{SpawnProblem, shortage};
 
 /// The error of every operation of this crate.
 ///
-/// Its text names the operation and the node. It says what happened and, if that is known, what to do. It ends with the
-/// last output of the node, without colours and with other control characters escaped. The methods distinguish OTP's
-/// `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
+/// The error text names the operation and the node, says what happened and, if known, what to do about it. The text
+/// ends with the node's last output, with colours removed and other control characters escaped. The methods distinguish
+/// OTP's `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -45,13 +45,13 @@ struct Repr {
     operation: Operation,
     node: Option<String>,
     what: String,
-    /// Advises a longer limit. It precedes `hint`.
+    /// The advice to set a longer time limit. It is displayed before `hint`.
     timeout_hint: Option<&'static str>,
     hint: Option<String>,
     output: Option<String>,
 }
 
-/// What has failed.
+/// The operation that failed.
 #[derive(Clone)]
 pub(crate) enum Operation {
     /// The start of a peer.
@@ -72,7 +72,7 @@ pub(crate) enum ErrorKind {
     Panic(RemotePanic),
     /// The function returned an error.
     Returned,
-    /// A function of Erlang raised an exception.
+    /// An Erlang function raised an exception.
     Raised(Box<Exception>),
     Undef,
     BadArg,
@@ -96,7 +96,7 @@ pub(crate) enum ErrorKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Break {
-    /// The participants disagree, or this one takes no part.
+    /// The participants disagree on who takes part, or the caller is not a participant.
     Refused,
     Down(Reason),
     TimedOut,
@@ -157,8 +157,8 @@ impl Error {
         self
     }
 
-    /// Whether a boot failed because the machine had no room or something took too long: the same start may work a
-    /// moment later.
+    /// Whether a boot failed because of a resource shortage or a time-out, so that the same start may succeed a moment
+    /// later.
     pub(crate) fn is_infrastructure(&self) -> bool {
         matches!(&self.0.kind, ErrorKind::BootFailed(failure) if failure.is_infrastructure())
     }
@@ -217,8 +217,8 @@ impl Error {
         }
     }
 
-    /// Whether the remote function returned an error, as [`peer::Result`](crate::Result). The text shows that error,
-    /// its causes, and the place of the `?` in the function.
+    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The text shows that error,
+    /// its causes, and the source location of the `?` in the function.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -235,7 +235,7 @@ impl Error {
         self.0.kind == ErrorKind::Returned
     }
 
-    /// Returns the exception that a function of an Erlang node raised, or `None` for any other error.
+    /// Returns the exception that a function on an Erlang node raised, or `None` for any other error.
     #[cfg(feature = "erlang")]
     pub fn exception(&self) -> Option<&Exception> {
         match &self.0.kind {
@@ -253,7 +253,7 @@ impl Error {
         self.0.kind == ErrorKind::Undef || self.is_erlang_error("undef")
     }
 
-    /// Whether the function takes other arguments. OTP's `badarg`.
+    /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
     pub fn is_badarg(&self) -> bool {
         self.0.kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
@@ -264,7 +264,7 @@ impl Error {
         self.0.kind == ErrorKind::BadOption
     }
 
-    /// Whether another node has the name.
+    /// Whether the requested name is already in use by another node.
     pub fn is_name_in_use(&self) -> bool {
         self.0.kind == ErrorKind::NameInUse
     }
@@ -274,8 +274,8 @@ impl Error {
         matches!(self.0.kind, ErrorKind::NotAvailable)
     }
 
-    /// Whether the node was not connected: booting, stopping or down. OTP's `noconnection`. For a wait at a mailbox or
-    /// a barrier: whether its scope has ended.
+    /// Whether the node was not connected, because it was booting, stopping or down. OTP's `noconnection`. Also true if
+    /// a wait at a mailbox or a barrier failed because the scope ended.
     pub fn is_noconnection(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended))
     }
@@ -285,8 +285,8 @@ impl Error {
         matches!(self.0.kind, ErrorKind::NoProcess(_))
     }
 
-    /// Whether the peer could not boot. OTP's `boot_failed`. [`down_reason`](Self::down_reason) returns why, if its
-    /// process was started.
+    /// Whether the peer could not boot. OTP's `boot_failed`. If the peer's process was spawned,
+    /// [`down_reason`](Self::down_reason) returns the reason.
     ///
     /// ```
     /// # use peer::prelude::*;

@@ -1,4 +1,4 @@
-//! The failure of a test: any error, with the place of the `?` that returned it.
+//! The failure of a test: any error, with the source location of the `?` that returned it.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -7,9 +7,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
-/// The failure of a test. `?` converts any error to it, and records its own line.
+/// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
+/// `?`.
 ///
-/// It does not implement `std::error::Error`, so that every type that does can be converted.
+/// `Failure` does not implement `std::error::Error`, so that every type that does can be converted to it.
 ///
 /// ```
 /// fn parse() -> peer::Result<u32> {
@@ -33,7 +34,7 @@ static OBSERVER: OnceLock<fn()> = OnceLock::new();
 /// Receives each failure that is formatted with `Debug`, as libtest does with the error that a test returns.
 static READER: OnceLock<fn(&Failure)> = OnceLock::new();
 
-/// Sets the reader of all later failures. Only the first call has an effect.
+/// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call has an effect.
 pub(crate) fn read_when_printed(reader: fn(&Failure)) {
     let _ = READER.set(reader);
 }
@@ -51,12 +52,13 @@ pub(crate) fn has_been_made() -> bool {
 pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 impl Failure {
-    /// Returns the place of the `?`.
+    /// Returns the source location of the `?` that created this failure.
     pub fn location(&self) -> &'static Location<'static> {
         self.location
     }
 
-    /// Names the caller of an async function, which `#[track_caller]` cannot do.
+    /// Replaces the source location. Async functions use this to record their caller, because `#[track_caller]` does
+    /// not work for them.
     #[cfg(feature = "faults")]
     pub(crate) fn located(self, location: &'static Location<'static>) -> Self {
         Self { location, ..self }
@@ -72,7 +74,8 @@ impl Failure {
     }
 }
 
-/// Calls the observer, on the thread that panics or returns an error by `?`, before it drops anything.
+/// Notifies the failure observer. Runs on the thread that panics or returns an error with `?`, before that thread drops
+/// any values.
 pub(crate) fn met() {
     if let Some(observer) = OBSERVER.get() {
         observer();

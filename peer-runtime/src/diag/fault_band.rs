@@ -1,9 +1,9 @@
-//! An injected fault that lasts, such as a partition. Reports show it as a band on the timeline.
+//! An injected fault that lasts for a period of time, such as a partition. Reports show it as a band on the timeline.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// A fault from its injection to its end. Clones are the same fault.
+/// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
 pub(crate) struct FaultBand(Arc<Shared>);
 
@@ -15,19 +15,19 @@ struct Shared {
     ended: OnceLock<Instant>,
 }
 
-/// A band as a report shows it.
+/// A snapshot of a fault band, for a report.
 #[derive(Clone, Debug)]
 pub(crate) struct BandSpan {
     pub(crate) text: String,
     pub(crate) nodes: Vec<String>,
-    /// From the start of the attempt.
+    /// When the band begins, measured from the start of the attempt.
     pub(crate) at: Duration,
     pub(crate) took: Duration,
     pub(crate) is_healed: bool,
 }
 
 impl FaultBand {
-    /// Begins a fault of the peers with these names. Without names, it concerns all peers.
+    /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub(crate) fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
         Self(Arc::new(Shared { text: text.into(), nodes, begun: Instant::now(), ended: OnceLock::new() }))
     }
@@ -37,7 +37,7 @@ impl FaultBand {
         self.0.ended.get_or_init(Instant::now);
     }
 
-    /// The part between `since` and now; `None` if the fault ended earlier.
+    /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
         let Shared { text, nodes, begun, ended } = &*self.0;
         let (begun, ended) = (since.max(*begun), ended.get().copied());

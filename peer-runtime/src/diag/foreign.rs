@@ -1,6 +1,6 @@
-//! Reads text that others wrote: the output of servers, and the errors of their clients.
+//! Parses text that comes from outside this crate: the output of servers, and the error messages of their clients.
 //!
-//! The failure of a test may quote an error of this crate, so the wording of those errors reaches `client_errors`, too.
+//! A test failure may quote an error of this crate, so `client_errors` also sees the wording of this crate's errors.
 
 pub(crate) mod backtrace;
 pub(crate) mod client_errors;

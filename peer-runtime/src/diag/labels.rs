@@ -1,11 +1,12 @@
-//! Puts the labels of nodes in place of their names, in the messages that a report quotes.
+//! Replaces node names with node labels in the messages that a report quotes.
 //!
-//! Programs match on the text of an error, so that text keeps the name. It also reaches a report inside other text: after
-//! `unwrap`, inside another error, or from another node. So the names are replaced last, and not where errors are made.
+//! Programs match on error texts, so an error keeps the node name. An error can also reach a report embedded in other
+//! text: through `unwrap`, inside another error, or from another node. So names are replaced as the last step, and not
+//! where errors are created.
 
 use super::node_id::NodeId;
 
-/// The nodes of a test.
+/// The names and labels of a test's nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Labels(Vec<NodeId>);
 
@@ -19,7 +20,7 @@ impl Labels {
         self.0.iter().find(|id| *id.name == *name)?.label.as_deref()
     }
 
-    /// Replaces each name of a node that stands alone between backquotes.
+    /// Replaces each node name with its label, if the name is the entire text between two backquotes.
     pub(crate) fn apply(&self, text: &str) -> String {
         let parts: Vec<&str> = text.split('`').collect();
         let is_quoted = |at| at > 0 && at + 1 < parts.len();
@@ -28,10 +29,11 @@ impl Labels {
         shown.collect::<Vec<_>>().join("`")
     }
 
-    /// The label of the node that `word` names, if there is no doubt.
+    /// The label of the node that `word` names, if `word` unambiguously refers to a node.
     fn meant(&self, word: &str) -> Option<&str> {
         let Some((name, host)) = word.split_once('@') else {
-            // A name that the test has chosen, such as `db`, may also be that of a function or a barrier.
+            // Without a host, replace only generated names. A name that the test chose, such as `db`, may also be a
+            // function name or a barrier name.
             let is_generated = word.rsplit_once('-').is_some_and(|(_, last)| last.parse() == Ok(std::process::id()));
             return self.of(word).filter(|_| is_generated);
         };

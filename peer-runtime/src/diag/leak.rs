@@ -1,4 +1,4 @@
-//! Leaks: what has outlived its peer.
+//! Leaks: processes and other resources that have outlived their peer.
 
 use std::fmt;
 

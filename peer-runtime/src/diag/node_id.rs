@@ -1,4 +1,4 @@
-//! Which node a piece of evidence is about.
+//! Identifies the node that a piece of evidence is about.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 /// A node of a test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct NodeId {
-    /// The name without the host, as consoles and JSON files have it.
+    /// The node name without the host, as it appears in consoles and JSON files.
     pub(crate) name: Arc<str>,
-    /// What the source of the test calls it, such as `nodes[1]`.
+    /// The name that the test's source code uses for the node, such as `nodes[1]`.
     pub(crate) label: Option<Arc<str>>,
 }
 
 impl NodeId {
-    /// A node of which only the name is known.
+    /// Creates an id with a name and no label.
     pub(crate) fn named(name: &str) -> Self {
         Self { name: name.into(), label: None }
     }

@@ -1,7 +1,8 @@
 //! The panics of this process: message, location and backtrace.
 //!
-//! The hook records a panic on the thread that panics. The panic may be caught on another thread: a task may carry it
-//! there before the call ends. So records belong to the whole process, and are found by their message.
+//! The hook records a panic on the thread that panics. However, the panic may be caught on another thread, because a
+//! task may move there before the call ends. So the records are shared by the whole process, and are looked up by their
+//! message.
 
 mod frames;
 mod hook;

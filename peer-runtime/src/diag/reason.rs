@@ -17,40 +17,42 @@ use crate::os;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reason {
-    /// The origin stopped it.
+    /// The origin stopped the peer.
     Stopped,
-    /// Its scope ended, and it was linked to that scope.
+    /// The peer was linked to a scope, and that scope ended.
     ScopeEnded,
-    /// Its process ended by itself, with this exit status.
+    /// The peer's process exited by itself, with this exit status.
     Exited(i32),
-    /// A signal killed its process.
+    /// The signal with this number killed the peer's process.
     Killed(i32),
     /// The control connection closed while the process was still running. The process was then killed.
     ConnectionClosed,
-    /// It stopped answering heartbeats on a connection that can be half-open.
+    /// The peer stopped answering heartbeats. Heartbeats are used on connections that can become half-open.
     Silent,
-    /// It broke the protocol; the text says how.
+    /// The peer violated the protocol. The text says how.
     Protocol(String),
     /// The keeper, the process between the origin and its peers, was killed; its peers ended with it.
     KeeperLost,
-    /// The connection to its host was lost; the text names the host and says why. The peer may still run until the host
-    /// notices the loss and ends it.
+    /// The connection to the peer's host was lost. The text names the host and says why. The peer may keep running
+    /// until the host notices the loss and ends it.
     HostLost(String),
-    /// The origin could not read from it, for example because it had too few descriptors. The text says why.
+    /// The origin could not read from the peer, for example because the origin had too few file descriptors. The text
+    /// says why.
     Unheard(String),
-    /// Its executable does not contain this crate, so it cannot become a node.
+    /// The peer's executable does not contain this crate, so it cannot become a node.
     NoNode,
-    /// It did not start within `wait_boot`.
+    /// The peer did not start within the `wait_boot` time limit.
     BootTimeout,
 }
 
 impl Reason {
-    /// Whether the processor trapped. No request to stop, and no end of another node, excuses that.
+    /// Whether the process died from a processor trap, such as a segmentation fault. Neither a stop request nor the
+    /// exit of another node excuses such a crash.
     pub(crate) fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
     }
 
-    /// The reason and its explanation, which may be a place such as `at src/kv.rs:7:5`.
+    /// Formats the reason together with `explanation`, which may be a source location such as `at src/kv.rs:7:5`.
     pub(crate) fn explained(&self, explanation: Option<&str>) -> String {
         match explanation {
             Some(place) if place.starts_with("at ") => format!("{self} {place}"),

@@ -1,10 +1,10 @@
-//! A row of a counterexample: an operation of a client.
+//! One row of a counterexample, which shows one client operation.
 
 #![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only histories have counterexamples"))]
 
 use std::time::Duration;
 
-/// Times count from the start of the attempt.
+/// One client operation in a counterexample. Its times are measured from the start of the attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct Span {
     pub(crate) kind: SpanKind,
@@ -12,7 +12,7 @@ pub(crate) struct Span {
     pub(crate) end: Duration,
     pub(crate) client: usize,
     pub(crate) text: String,
-    /// What it has to do with the wrong reply.
+    /// Explains how this operation relates to the wrong reply.
     pub(crate) note: String,
 }
 

@@ -6,8 +6,8 @@ use crate::diag::reason::Reason;
 
 /// The state of a peer, which [`Peer::state`](crate::Peer::state) returns.
 ///
-/// Mirrors OTP's `peer_state()`. A peer is booting until it has started, then running, and down from the first reason
-/// on.
+/// Mirrors OTP's `peer_state()`. A peer is `Booting` until it has started, and then `Running`. It is `Down` as soon as
+/// the first reason for going down is recorded.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -20,7 +20,7 @@ use crate::diag::reason::Reason;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
-    /// The process is spawned, and has not started yet.
+    /// The process was spawned, but the peer has not finished starting.
     Booting,
     /// Started, and connected to its origin.
     Running,

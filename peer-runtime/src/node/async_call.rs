@@ -1,4 +1,4 @@
-//! The async functions that run for the origin, and where they wait.
+//! Tracks the async functions that the origin has called, and finds where each one is waiting.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -13,31 +13,31 @@ use crate::stacks::awaits;
 use crate::util::mutex::Mutex;
 
 pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
-/// The answer of a function, or its panic.
+/// The result of a called function, or its panic.
 pub(super) type Outcome = Result<CallResult, RemotePanic>;
 
-/// A function that runs.
+/// A call to an async function that is in progress.
 pub(super) struct AsyncCall {
     name: String,
     state: Mutex<State>,
 }
 
 struct State {
-    /// `None` once it has finished.
+    /// The future of the call, or `None` once it has finished.
     future: Option<Future>,
-    /// Set if the future finished while another thread looked at it.
+    /// Holds the outcome if the future finished while another thread polled it to find where it waits.
     outcome: Option<Outcome>,
     /// Wakes the task that runs the function.
     waker: Option<Waker>,
 }
 
-/// Finds out where a test body is.
+/// A callback that describes where a test body is currently waiting.
 type FindPlace = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// The path of the test body that this node runs as a rank, and where it is.
+/// The path of the test body that this node runs as a rank, and a callback that finds where the body is waiting.
 pub(crate) static RANK: OnceLock<(String, FindPlace)> = OnceLock::new();
 
-/// All functions that run.
+/// All async calls that are in progress.
 static RUNNING: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
 
 impl AsyncCall {
@@ -68,18 +68,18 @@ impl AsyncCall {
         poll(&mut state.future, cx)
     }
 
-    /// Says where the function waits. Returns `None` if it runs at this moment.
+    /// Describes where the function is waiting. Returns `None` if the function is being polled right now.
     fn place(&self) -> Option<String> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
         let (polled, clones) = awaits::poll_again(&waker, |cx| poll(&mut state.future, cx));
         if let Poll::Ready(outcome) = polled {
-            // Nothing had woken its task.
+            // The future was ready, although nothing had woken its task. Store the outcome, and wake the task.
             state.outcome = Some(outcome);
             waker.wake();
             return Some("and could go on, but nothing has woken its task".to_owned());
         }
-        // Names take long, and the function may be woken meanwhile.
+        // Release the lock first: resolving function names is slow, and the function may be woken meanwhile.
         drop(state);
         clones.path()
     }
@@ -103,7 +103,8 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<Outcome> {
     }
 }
 
-/// The name of each async function that waits, and where it waits. `runtime` is that of the functions.
+/// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime that runs these
+/// functions.
 pub(super) fn places(runtime: &Handle) -> Vec<(String, String)> {
     let _entered = runtime.enter();
     let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();

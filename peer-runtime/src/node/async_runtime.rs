@@ -1,4 +1,4 @@
-//! The runtime of async functions. It starts with the first one.
+//! The tokio runtime for a node's async functions. It starts on first use.
 
 use std::sync::OnceLock;
 
@@ -7,7 +7,8 @@ use tokio::runtime::Runtime;
 use crate::os;
 use crate::util::threads::CALL_STACK;
 
-/// The most blocking threads. They run calls that arrive by distribution, and no call may have to wait for another one.
+/// The maximum number of blocking threads. These threads run the calls that arrive over distribution, so the limit is
+/// high enough that no call waits for another.
 const BLOCKING: usize = 1 << 20;
 
 static RUNTIME: OnceLock<Result<Runtime, String>> = OnceLock::new();

@@ -1,4 +1,4 @@
-//! Barriers in a node: it sends its arrival to the origin, which answers with a verdict.
+//! The node's side of a barrier. The node sends its arrival to the origin, which answers with a verdict.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::api::barrier::{AnswerFn, Arrival, BarrierGate, Verdict, Who};
 use crate::protocol::wire::message::ToOrigin;
 use crate::util::mutex::Mutex;
 
-/// The waits of this process, by the id of the arrival.
+/// The pending barrier waits of this process, each with its arrival id.
 static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 
 /// The gate to the barriers of this node's origin; `None` in a process that is not a node.
@@ -21,7 +21,7 @@ impl BarrierGate for Up {
     fn arrive(&self, _: Who, arrival: Arrival) {
         let Arrival { id, name, members, timeout, answer } = arrival;
         let Some(node) = runtime::get() else { return };
-        // Before it is sent: the answer may come at once.
+        // Register the callback before sending the arrival, because the answer may come at once.
         WAITING.lock().push((id, answer));
         node.send(&ToOrigin::Arrive { id, name: &name, members, timeout }, &[]);
     }

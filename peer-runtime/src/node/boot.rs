@@ -19,7 +19,7 @@ use crate::util::mutex::Mutex;
 use crate::util::name;
 use crate::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
 
-/// In a node: until the origin's TCP port has answered.
+/// How long a node tries to connect to the origin's TCP port.
 const CONNECT: Duration = Duration::from_secs(10);
 
 /// A node that has its boot specification and its descriptors, but has not sent its hello.
@@ -31,11 +31,12 @@ pub(crate) struct Prepared {
     pub(super) frames: Option<OwnedFd>,
     pub(super) input: input::Feeder,
     pub(super) owner: Arc<dyn PeerEvents>,
-    /// Set if the origin is a node of Erlang.
+    /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
 }
 
-/// Set before main in a node that also runs its main; taken when main enters.
+/// The prepared node of a process that also runs its own main. It is stored before main, and taken when main calls
+/// `enter`.
 pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
 
 /// Reads the boot specification, and sets up the descriptors. `args` are the arguments after the marker.
@@ -56,7 +57,7 @@ pub(crate) fn prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> Prepar
 
 /// Prints why this process cannot become a node, and exits.
 pub(super) fn fail(why: &str) -> ! {
-    // Fails if the console is closed. Then there is no reader.
+    // Writing fails only if the console is closed, and then nobody would read the message.
     let _ = writeln!(io::stderr(), "peer: this process was started as a node but cannot become one: {why}");
     #[expect(clippy::disallowed_methods, reason = "the only purpose of this process is to be a node")]
     std::process::exit(1)

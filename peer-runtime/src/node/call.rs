@@ -14,7 +14,7 @@ use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
 use crate::util::threads;
 use crate::util::truncate;
 
-/// More than the header of an answer needs, in bytes.
+/// An upper bound on the size of a reply header, in bytes.
 const MARGIN: usize = 64;
 
 pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
@@ -24,7 +24,8 @@ pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
     }
 }
 
-/// Runs `function`, and queues its reply. Returns false if the reply must be sent at once, and not with the next one.
+/// Runs `function`, and queues its reply. Returns false if the caller must flush the reply at once, instead of batching
+/// it with the next reply.
 pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Function<'_>, arguments: &[u8]) -> bool {
     if node.erlang.is_some() {
         return super::erlang::run(node, seq, function, arguments);
@@ -54,7 +55,8 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
     reply(node, seq, function, outcome)
 }
 
-/// Refuses a typed call from another build: it could mean another function, or other types.
+/// Refuses a typed call from another build, where the same name could refer to a different function or to different
+/// types.
 fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
     match function {
         Function::Typed(_) if node.spec.build != os::build_id() => {
@@ -64,8 +66,8 @@ fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusa
     }
 }
 
-/// Sends what `find` finds, in the answer to a question of the origin. Uses another thread, since names of frames may take
-/// a second.
+/// Answers the origin's request `seq` with the bytes that `find` returns. `find` runs on another thread, because
+/// resolving the names of stack frames may take a second.
 pub(super) fn send_result(node: &'static NodeRuntime, seq: u64, find: impl FnOnce() -> Vec<u8> + Send + 'static) {
     let send = move |found: &[u8]| node.send(&ToOrigin::Reply { seq }, found);
     let longest = node.limit().saturating_sub(MARGIN);
@@ -84,7 +86,8 @@ fn short(text: &str, limit: usize) -> &str {
 }
 
 enum CallOutcome {
-    /// The frame of the reply, whose length is not set yet. For a cast, the encoded result, which is not sent.
+    /// The reply frame, with its length field not filled in yet. For a cast, this is the encoded result, which is not
+    /// sent.
     Reply(Vec<u8>),
     Panic(panic::RemotePanic),
     Later,
@@ -117,12 +120,12 @@ fn start(
     Ok(CallOutcome::Later)
 }
 
-/// Says where the async functions wait. This polls code of the user.
+/// Returns an encoded list of where each async function is waiting. This polls user code.
 pub(super) fn places() -> Vec<u8> {
     codec::encoded(&async_runtime::started().map(|runtime| async_call::places(runtime.handle())).unwrap_or_default())
 }
 
-/// Queues the reply. Returns false if it must be sent at once.
+/// Queues the reply. Returns false if the caller must flush it at once.
 fn reply(
     node: &NodeRuntime,
     seq: Option<u64>,
@@ -133,7 +136,7 @@ fn reply(
     let (refusal, text) = match (seq, outcome) {
         (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
-            // A large frame becomes the queue, and is not copied.
+            // If the queue is empty, a large frame replaces the queue's buffer, which avoids a copy.
             Ok(()) => {
                 return node.out.hold(|queue| match queue.is_empty() && frame.len() > queue.capacity() {
                     true => *queue = frame,
@@ -147,7 +150,8 @@ fn reply(
         },
         (Some(seq), Ok(CallOutcome::Panic(panic))) => {
             return node.out.hold(|queue| {
-                // A message beyond the limit would be dropped, and the call would get no answer.
+                // A panic message above the frame limit cannot be sent. Send a refusal instead, so that the call still
+                // gets an answer.
                 if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
                     let text = "it panicked with a message that exceeds the limit";
                     queue.extend_from_slice(&message::small(&ToOrigin::Refused {
@@ -169,7 +173,7 @@ fn reply(
     node.out.hold(|queue| queue.extend_from_slice(&message::small(&ToOrigin::Refused { seq, refusal, text })))
 }
 
-/// The text of a refusal. If the arguments do not decode, it shows the signatures.
+/// Builds the text of a refusal. If the arguments could not be decoded, the text includes the function signatures.
 fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
     match (refusal, function) {
         (Refusal::BadArg, Function::Named { signature: wanted, .. }) => {

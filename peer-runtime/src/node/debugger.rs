@@ -6,19 +6,19 @@ use std::thread;
 use crate::os::{self, processes};
 use crate::util::timeouts::{LOOK_AGAIN, debugged};
 
-/// Waits for a debugger if `PEER_DEBUG` is a part of the name of this node. Runs before main, so that the debugger can set
-/// breakpoints.
+/// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main, so that the debugger
+/// can set breakpoints.
 pub(super) fn wait(name: &str) {
     if !debugged().is_some_and(|part| name.contains(part)) {
         return;
     }
     let debugger = os::allow_debugger();
     let pid = std::process::id();
-    // Fails if the console is closed. Then there is no reader.
+    // Writing fails only if the console is closed, and then nobody would read the message.
     let _ = writeln!(io::stderr(), "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`");
-    // Without a deadline, because a person attaches it. The keeper ends this process with its origin.
+    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper ends this process.
     while !processes::is_debugged() {
-        // No event reports a debugger.
+        // Poll, because no event signals that a debugger has attached.
         thread::park_timeout(LOOK_AGAIN);
     }
 }

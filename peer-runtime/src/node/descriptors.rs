@@ -1,5 +1,5 @@
-//! The three standard descriptors of a node. They belong to the console and to the test's input; frames use other
-//! descriptors.
+//! Sets up the three standard descriptors of a node. They are reserved for the console and for the test's input, so
+//! protocol frames use other descriptors.
 //!
 //! Standard error stays the pipe from the origin. Standard output becomes a copy of it, so that the origin reads both
 //! in the order in which they were written. Standard input delivers what the test feeds.
@@ -16,17 +16,18 @@ use crate::os;
 
 /// The lowest number of a descriptor for frames, above the standard ones.
 const FIRST_FREE: i32 = 3;
-/// Where the descriptors of the node begin. A server that closes all descriptors gets the lowest numbers for its next
-/// files, and the node must not write frames into those.
+/// The lowest number that the node prefers for its own descriptors. If a server closes all descriptors, its next files
+/// reuse the lowest numbers, and the node must not write frames into those files.
 const ASIDE: i32 = 200;
 
-/// A copy of the console from before main. It also shows whether the server has closed the descriptors of the node.
+/// A duplicate of the console descriptor, made before main. It is also used to detect whether the server has closed the
+/// node's descriptors.
 static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
 
 /// Copies a descriptor to a number that the server is unlikely to use.
 pub(super) fn set_aside(fd: impl AsFd) -> io::Result<OwnedFd> {
     let copy = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
-    // `ulimit -n` may be lower.
+    // Fall back to a low number, because `ulimit -n` may be below `ASIDE`.
     Ok(copy(ASIDE).or_else(|_| copy(FIRST_FREE))?)
 }
 
@@ -51,22 +52,23 @@ pub(super) fn take_input() -> io::Result<OwnedFd> {
     set_aside(stdio::stdin())
 }
 
-/// Copies standard output to another descriptor, for frames, and makes standard output a part of the console.
+/// Duplicates standard output for use by protocol frames, and then redirects standard output to the console.
 pub(super) fn take_output() -> io::Result<OwnedFd> {
     let frames = set_aside(stdio::stdout())?;
     stdio::dup2_stdout(stdio::stderr())?;
     Ok(frames)
 }
 
-/// Replaces standard input by a pipe, and returns the writing end. When that is dropped, a reader finds the end of the
-/// file.
+/// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped, reads return
+/// end-of-file.
 pub(super) fn feed_input() -> io::Result<OwnedFd> {
     let (read, write) = io::pipe()?;
     stdio::dup2_stdin(&read)?;
     set_aside(write)
 }
 
-/// Replaces standard input by that of the process `pid` if that is a terminal, and by `/dev/null` otherwise.
+/// Replaces standard input with the standard input of process `pid` if that is a terminal, and with `/dev/null`
+/// otherwise.
 pub(super) fn share_input(pid: u32) -> io::Result<()> {
     let input = OpenOptions::new()
         .read(true)
@@ -74,7 +76,8 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
         .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
         .open(os::input_of_origin(pid))
         .and_then(|file| if file.is_terminal() { Ok(file) } else { Err(io::ErrorKind::Unsupported.into()) })
-        // A pipe or a file stays with the origin: of two readers, each would get only a part.
+        // Do not share a pipe or a file with the origin, because each of the two readers would get only part of the
+        // data.
         .or_else(|_| File::open("/dev/null"))?;
     Ok(stdio::dup2_stdin(&input)?)
 }
@@ -89,8 +92,8 @@ pub(super) fn empty_input() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
-/// Replaces standard output and standard error by a pipe, and returns its reading end. Before it, returns a copy of the
-/// original standard output, if that carries frames.
+/// Redirects standard output and standard error to a new pipe. Returns a duplicate of the original standard output if
+/// `carries_frames` is set, and the read end of the pipe.
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
     let (read, write) = io::pipe()?;

@@ -1,6 +1,7 @@
-//! This process as a peer of an Erlang origin, which OTP's `peer:start_link` or `?CT_PEER` has started.
+//! Runs this process as the peer of an Erlang origin, which started it with OTP's `peer:start_link` or `?CT_PEER`.
 //!
-//! Its arguments are those of `erl`. The control connection speaks OTP's dialect, and the console asks the origin to print.
+//! The process receives the command line arguments of `erl`. The control connection uses OTP's protocol, and console
+//! output is sent to the origin as print requests.
 
 use std::ffi::{OsString, c_int, c_void};
 use std::io;
@@ -36,13 +37,15 @@ use arguments::Arguments;
 pub(super) use call::run;
 pub use exception::raise;
 
-/// The variable that says that Erlang has started this process, where that is not seen: behind `ssh` or `docker`.
+/// The environment variable that declares that Erlang started this process. It is needed where the parent processes do
+/// not show this, as behind `ssh` or `docker`.
 const PARENT: &str = "PEER_OTP";
 /// The program that starts the processes of an Erlang node.
 const STARTER: &str = "erl_child_setup";
 
-/// This process as a node of the cluster of its origin: as a named peer of Erlang, or with
-/// [`Connection::Distribution`](crate::Connection::Distribution). `None` if it is in no cluster.
+/// Returns the node that represents this process in its origin's cluster, or `None` if the process is in no cluster. A
+/// process is in a cluster if it is a named peer of an Erlang origin, or if it uses
+/// [`Connection::Distribution`](crate::Connection::Distribution).
 ///
 /// ```
 /// assert!(peer::erlang::own_node().is_none());
@@ -76,7 +79,7 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
     }
 }
 
-/// Sends a message of the origin to a process of this node. Returns false if the node is in no cluster.
+/// Forwards a message from the origin to the Erlang process `to`. Returns false if this node is in no cluster.
 fn forward(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
     let (to, message) = (to.clone(), message.to_vec());
@@ -84,20 +87,20 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
     true
 }
 
-/// Shows what a program has written that ends before it has entered. Runs at its end.
+/// An exit handler that shows the program's output if the program exits before it has called `enter`.
 extern "C" fn show_unentered() {
     if let Some(erlang) = boot::PREPARED.lock().take().and_then(|prepared| prepared.erlang) {
         erlang.show_output();
     }
 }
 
-/// Prints what the process has written last, and writes a crash dump if it has panicked. Runs when it ends.
+/// An exit handler that prints the remaining output, and writes a crash dump if the process has panicked.
 extern "C" fn finish(status: c_int, _: *mut c_void) {
     if status == halt::PANICKED
         && let Some(file) = std::env::var_os(console::DUMP)
     {
         let why = panic::last().unwrap_or_default();
-        // Without the file, the console still has the panic.
+        // A failed write is ignored, because the console still shows the panic.
         let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {why}\n"));
     }
     if let Some(node) = runtime::get()
@@ -116,7 +119,7 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn P
     }
     halt::find_keeper();
     os::at_exit(show_unentered);
-    // Main sees the arguments of the program only.
+    // Hide the `erl` flags, so that main sees only the program's own arguments.
     for at in found.consumed.iter().rev() {
         start.hide(*at);
     }
@@ -129,8 +132,8 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn P
     Some(try_prepare(found, settings, owner()).unwrap_or_else(|error| boot::fail(&error.to_string())))
 }
 
-/// Whether an Erlang node has started this process, directly or by a shell. Other programs may have arguments that look like
-/// those of a peer.
+/// Whether an Erlang node started this process, directly or through a shell. The arguments alone do not prove this,
+/// because other programs may have similar arguments.
 fn is_child_of_erlang() -> bool {
     let mut parent = Some(std::os::unix::process::parent_id());
     while let Some(pid) = parent.filter(|pid| *pid > 1) {
@@ -152,7 +155,7 @@ fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEven
     let (mut frames, console) = descriptors::own_console(is_standard_io)?;
     let framing = if is_standard_io { Framing::Characters } else { Framing::Length };
     if settings.has("-init_debug") {
-        // As `erl` begins. Fails only if the console is closed.
+        // Print the same first line as `erl -init_debug`. The write fails only if the console is closed.
         let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
     }
     let control = match control {

@@ -1,4 +1,4 @@
-//! What a node keeps that has an Erlang origin.
+//! The state of a node whose origin is an Erlang node.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -23,18 +23,19 @@ use settings::Settings;
 pub(super) struct ErlangOrigin {
     framing: Framing,
     pub(super) console: Console,
-    /// Set if it is a part of a cluster.
+    /// Set once this node has joined a cluster.
     pub(super) cluster: OnceLock<Arc<distribution::Node>>,
     pub(super) settings: Settings,
     joins: Mutex<Option<Joins>>,
-    /// The original standard error, for what cannot reach the console.
+    /// The original standard error, used for output that cannot reach the console.
     errors: OwnedFd,
 }
 
-/// The cluster that a node is to join.
+/// The parameters with which a node will join its cluster.
 pub(super) struct Joins {
     pub(super) name: String,
-    /// The process that controls the node, and the socket whose other end is the control connection.
+    /// Set if the control connection runs over distribution: the pid of the controlling Erlang process, and the socket
+    /// whose other end the node uses as its control connection.
     pub(super) control: Option<(Pid, UnixStream)>,
 }
 
@@ -51,7 +52,7 @@ impl ErlangOrigin {
         Ok(Self { framing, console, cluster: OnceLock::new(), settings, joins: Mutex::new(joins), errors })
     }
 
-    /// Makes `out` speak the dialect of the origin.
+    /// Makes `out` translate outgoing messages to the Erlang origin's protocol.
     pub(super) fn translate(&self, out: &Outgoing) {
         out.translate(Encoder { framing: self.framing, translate: write_to_origin });
     }
@@ -65,19 +66,20 @@ impl ErlangOrigin {
         self.console.note(out, text);
     }
 
-    /// The stream of what the origin sends.
+    /// Creates the stream that decodes messages from the origin.
     pub(super) fn stream(&self) -> Stream {
         Stream::translated(Decoder::new(self.framing, read_to_peer), FRAME_LIMIT)
     }
 
-    /// Joins its cluster, if it has one. Calls `lost` when distribution carries the control connection and loses it.
+    /// Joins the node's cluster, if it has one. If the control connection runs over distribution, `lost` is called when
+    /// that connection is lost.
     pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
         let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
         let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why))?;
         if let Some((origin, socket)) = control {
             cluster::carry(Arc::clone(&node), origin, socket, lost);
         }
-        // Joins once.
+        // This cannot fail, because the node joins only once.
         let _ = self.cluster.set(node);
         Ok(())
     }
@@ -85,17 +87,20 @@ impl ErlangOrigin {
     /// Copies the output to the original standard error, where the origin may read it.
     pub(super) fn show_output(&self) {
         let text = self.console.taken();
-        // Newer releases read messages from there, too, so this must not look like one.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and this
+        // text must not look like one.
         let text: String = text.chars().map(|char| if char.is_ascii() { char } else { '?' }).collect();
-        // Fails if nothing reads it.
+        // The write fails if standard error has no reader.
         let _ = rustix::io::write(&self.errors, text.as_bytes());
     }
 
-    /// The error, which is to be printed where the origin can read it.
+    /// Creates the error for `why`, and restores the original standard error, so that the origin can read the error
+    /// when it is printed.
     fn failed(&self, why: &str) -> io::Error {
-        // Without it, nothing can read the error.
+        // Restore the original standard error. Otherwise nothing could read the error message.
         let _ = rustix::stdio::dup2_stderr(&self.errors);
-        // Newer releases read messages from here, too, so this must not look like one.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and this
+        // text must not look like one.
         io::Error::other(why.replace(|char: char| !char.is_ascii(), "?"))
     }
 }

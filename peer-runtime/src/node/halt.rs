@@ -1,4 +1,4 @@
-//! How a node ends: in order, with its stop hooks, or at once when it loses its origin.
+//! How a node exits: gracefully with its stop hooks, or at once when it loses its origin.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
@@ -15,13 +15,13 @@ use crate::protocol::wire::message::{self, ToOrigin};
 use crate::util::mutex::{Condvar, Mutex};
 use crate::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN};
 
-/// In a node that runs its main: how long a graceful stop waits for a stop hook or another way to end in order. Counts
-/// from main's report that it is started or, if main has not waited for anything since, from its first wait.
+/// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism. The time counts from
+/// when main reports the node as started or, if main has not blocked since then, from when main first blocks.
 const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
 const CONNECTION_LOST: i32 = 1;
-/// The exit status of a node with a stop hook that panicked, as of a program with a main that panicked.
+/// The exit status of a node whose stop hook panicked. It is the same as for a program whose main panicked.
 pub(super) const PANICKED: i32 = 101;
 
 type Hook = Box<dyn FnOnce() + Send>;
@@ -35,17 +35,18 @@ struct Plan {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AfterHooks {
     Halt,
-    /// Main runs beside the node. Without hooks, the process gets SIGTERM.
+    /// Main runs concurrently with the node. If there are no stop hooks, the process gets SIGTERM.
     Terminate,
     /// Main awaits [`stopping`], and ends the process itself.
     LeaveToMain,
 }
 
 static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
-/// Set when main has reported that the node is started: the deadline for its plan, and what main had done by then.
+/// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown, and a snapshot
+/// of the main thread at that moment.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
-/// Closed when main must end the process.
+/// This semaphore is closed to tell main that it must end the process.
 static STOPPING: Semaphore = Semaphore::const_new(0);
 
 fn plan(change: impl FnOnce(&mut Plan)) {
@@ -59,13 +60,13 @@ pub(super) fn main_started() {
     let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::MainThread::now()));
 }
 
-/// Records that main runs beside this node.
+/// Records that the program's main runs concurrently with this node.
 pub(super) fn has_main() {
     PLAN.lock().after_hooks = AfterHooks::Terminate;
 }
 
-/// Ends this process at once, with the exit status `status`. What was printed and sent before still arrives. Stop hooks
-/// do not run.
+/// Ends this process at once, with the exit status `status`. Earlier output and messages still reach the origin. Stop
+/// hooks do not run.
 ///
 /// It corresponds to OTP's `erlang:halt/1`.
 ///
@@ -92,18 +93,18 @@ pub fn halt(status: i32) -> ! {
     std::process::exit(status)
 }
 
-/// Whether the kernel kills this process when its parent ends. It does if the parent is a keeper.
+/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a keeper.
 static KEPT: OnceLock<bool> = OnceLock::new();
 
-/// Sets `KEPT`. Runs on the first thread, since the kernel keeps this setting for each thread.
+/// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per thread.
 pub(super) fn find_keeper() {
-    // Once, before main.
+    // This cannot fail, because the function runs only once, before main.
     let _ = KEPT.set(os::dies_with_parent());
 }
 
-/// Kills the other processes in this node's group. The node leaves the group first, so that it ends with its own
-/// status. Needed only on another machine, or behind a prefix that stays: elsewhere the keeper is the parent, and ends
-/// all descendants.
+/// Kills the other processes in this node's process group. The node leaves the group first, so that it exits with its
+/// own status. This is needed only on another machine, or under a wrapper command that stays alive. Otherwise the
+/// keeper is the parent, and ends all descendants.
 fn end_group() {
     if KEPT.get() == Some(&true) {
         return;
@@ -119,12 +120,12 @@ fn end_group() {
     }
 }
 
-/// Registers `hook` to run when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful). The last
-/// registered hook runs first. The hooks may take as long as that policy says. Then the node halts, unless it uses
-/// [`stopping`].
+/// Registers `hook` to run when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful). Hooks run
+/// in reverse order of registration, and must finish within the time-out of that policy. Then the node halts, unless it
+/// uses [`stopping`].
 ///
-/// A server that ends in order on SIGTERM needs no hook: a node that runs its main and has no hook gets SIGTERM. To run
-/// an async function in a hook, use tokio's `Handle::block_on`. For a `select!`, see [`stopping`].
+/// A server that shuts down gracefully on SIGTERM needs no hook, because a node that runs its main and has no hook gets
+/// SIGTERM. To run an async function in a hook, use tokio's `Handle::block_on`. For a `select!`, see [`stopping`].
 ///
 /// ```
 /// use peer::prelude::*;
@@ -150,7 +151,8 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 /// function, main must end the process itself, in the time that the policy gives. In a process that is not a node, it
 /// never completes.
 ///
-/// A main that handles SIGTERM does not need it. A node without main must call [`halt`] afterwards.
+/// A main that handles SIGTERM does not need this function. A node without a main must call [`halt`] after the future
+/// completes.
 ///
 /// ```
 /// # async fn serve(listener: tokio::net::TcpListener) -> std::io::Result<()> {
@@ -165,18 +167,18 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
     plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
-        // Fails when the semaphore is closed, which is the signal. It never has a permit.
+        // The semaphore never has a permit, so this waits until the semaphore is closed, which signals the stop.
         let _ = STOPPING.acquire().await;
     }
 }
 
-/// Runs the stop hooks. Then ends this process with this exit status, or makes its main end it.
+/// Runs the stop hooks. Then exits with `status`, or tells main to end the process.
 pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     wait_for_main();
     let (mut has_hooks, mut status) = (false, status);
     while let Some(hook) = { PLAN.lock().hooks.pop() } {
         has_hooks = true;
-        // The panic hook has printed the panic of a stop hook. The other hooks still run.
+        // If a stop hook panics, the panic hook has already printed the panic. The remaining stop hooks still run.
         if let Err(payload) = catch_unwind(AssertUnwindSafe(hook)) {
             status = PANICKED;
             panic::quietly(|| drop(payload));
@@ -197,15 +199,15 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
 /// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
 fn wait_for_main() {
     let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
-    // Has passed already for a server that has run for a while.
+    // For a server that has been running for a while, this deadline has already passed.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
-        // The deadline starts when main first waits. On a busy machine main may not have run yet, and its first wait
-        // may be for the lock of the plan.
+        // The deadline starts when main first blocks. On a busy machine, main may not have run yet, and it may first
+        // block on the `PLAN` lock.
         deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
-        // No event reports a new signal handler, so this polls. The wait below also gives the code behind the handler
-        // time to get ready.
+        // No event reports a new signal handler, so this loop polls. The wait below also gives the code that installed
+        // the handler time to finish its setup.
         let is_handled = os::handles(Signal::TERM);
         let is_planned = PLANNED.wait_while_for(PLAN.lock(), LOOK_AGAIN, is_unplanned);
         if is_planned || is_handled || deadline.is_some_and(|deadline| deadline.left().is_zero()) {
@@ -217,7 +219,8 @@ fn wait_for_main() {
 /// Ends this process and everything in its group at once, since the control connection is lost.
 pub(crate) fn connection_lost() -> ! {
     if descriptors::are_closed() {
-        // A crash may follow, and its exit status says more. Otherwise the origin kills this process, and says why.
+        // The server has closed the node's descriptors. Wait before exiting: a crash may follow, and its exit status is
+        // more informative. Otherwise the origin kills this process, and reports why.
         let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
         while !deadline.left().is_zero() {
             std::thread::park_timeout(deadline.left());
@@ -225,7 +228,7 @@ pub(crate) fn connection_lost() -> ! {
     }
     let own = rustix::process::getpid();
     if rustix::process::getpgrp() == own {
-        // This kills the process itself, too. Without a connection, its status does not matter.
+        // This also kills the node itself. Its exit status does not matter, because the connection is gone.
         let _ = rustix::process::kill_process_group(own, Signal::KILL);
     }
     os::exit_now(CONNECTION_LOST)

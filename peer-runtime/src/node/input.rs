@@ -1,5 +1,5 @@
-//! Standard input of a node. A thread of its own writes what the test feeds, so that a full pipe without a reader
-//! blocks nothing else.
+//! The standard input of a node. A dedicated thread writes the test's input to the pipe, so that a full pipe blocks
+//! nothing else.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -19,7 +19,7 @@ enum InputState {
 }
 
 impl Feeder {
-    /// A closed standard input: a reader finds the end of the file.
+    /// Creates a closed standard input, from which reads return end-of-file.
     pub(super) fn closed() -> Self {
         Self(Mutex::new(InputState::Closed))
     }
@@ -42,7 +42,7 @@ impl Feeder {
         Ok(())
     }
 
-    /// Closes standard input: after what was fed, a reader finds the end of the file.
+    /// Closes standard input. Reads return the remaining input, and then end-of-file.
     pub(super) fn end(&self) {
         *self.0.lock() = InputState::Closed;
     }

@@ -14,10 +14,11 @@ use crate::os::Wakeups;
 use crate::protocol::link::blocking::Incoming;
 use crate::util::mutex::{Condvar, Mutex};
 
-/// In a node that can start no more threads: until a thread that has just replied is free for the next call.
+/// How long a node that cannot start more threads waits for a thread that has just replied to become free for the next
+/// call.
 const THREAD_RETURN: Duration = Duration::from_millis(50);
 
-/// The most threads that wait for the lead. Further ones end.
+/// The maximum number of threads that wait for the lead. Additional threads exit.
 const FOLLOWERS: usize = 8;
 
 pub(super) type Leader<'a> = MutexGuard<'a, Incoming>;
@@ -26,7 +27,7 @@ pub(super) struct Lead {
     incoming: Mutex<Incoming>,
     wakeups: Wakeups,
     is_watched: AtomicBool,
-    /// Whether a follower is about to wake. So a burst of calls needs only one write.
+    /// Whether a follower is already being woken. With this flag, a burst of calls needs only one wake-up write.
     is_waking: AtomicBool,
     /// How many threads wait for the lead.
     followers: Mutex<usize>,
@@ -34,14 +35,15 @@ pub(super) struct Lead {
 }
 
 impl Lead {
-    /// The first follower gets the lead.
+    /// Creates the lead without a leader. The first follower will acquire it.
     pub(super) fn new(incoming: Incoming) -> io::Result<Self> {
         let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| set_aside(fd))?;
         let (is_watched, is_waking, followers, joined) = Default::default();
         Ok(Self { incoming: Mutex::new(incoming), wakeups, is_watched, is_waking, followers, joined })
     }
 
-    /// Counts a thread as a follower, which must then call [`wait`](Self::wait). Returns false if there are enough.
+    /// Registers the calling thread or a new thread as a follower, which must then call [`wait`](Self::wait). Returns
+    /// false if there are already enough followers.
     pub(super) fn join(&self) -> bool {
         let mut followers = self.followers.lock();
         if *followers >= FOLLOWERS {
@@ -89,9 +91,9 @@ impl Lead {
         Some(leader)
     }
 
-    /// Frees the lead. A follower takes it when bytes arrive, or when the connection ends.
+    /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
     pub(super) fn release(&self, leader: Leader<'_>) {
-        // First: a follower that wakes and finds a leader sleeps again.
+        // Unlock before enabling wake-ups, because a follower that wakes and finds the lead taken goes back to sleep.
         drop(leader);
         self.wakeups.wake_on_input();
         self.is_watched.store(true, Ordering::Relaxed);

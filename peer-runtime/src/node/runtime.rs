@@ -19,14 +19,14 @@ pub(super) struct NodeRuntime {
     pub(super) owner: Arc<dyn PeerEvents>,
     pub(super) input: Feeder,
     pub(super) started: OnceLock<()>,
-    /// Set if the origin is a node of Erlang.
+    /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
 }
 
-/// Set when the node has entered.
+/// The state of this node. It is set when the process becomes a node.
 static NODE: OnceLock<NodeRuntime> = OnceLock::new();
 
-/// This process as a node; `None` before it has entered, and in a process that is not a node.
+/// The state of this node. `None` before `enter` is called, and in a process that is not a node.
 pub(super) fn get() -> Option<&'static NodeRuntime> {
     NODE.get()
 }
@@ -43,7 +43,7 @@ impl NodeRuntime {
         }
     }
 
-    /// The encoding for an origin that runs another executable.
+    /// The encoding to use if the origin runs a different executable.
     pub(super) fn names_encoding(&self) -> Encoding {
         if self.erlang.is_some() {
             return Encoding::Term;
@@ -55,7 +55,8 @@ impl NodeRuntime {
         self.spec.frame_limit as usize
     }
 
-    /// Sends a user's message. A `patient` caller waits if it sends faster than the origin reads.
+    /// Sends a user's message to the origin. If `patient` is set, the call blocks while the node sends faster than the
+    /// origin reads.
     pub(super) fn post(&self, message: &Message, patient: bool) {
         let Message { to, type_name, encoding, payload } = message;
         let head = ToOrigin::Message { to: to.clone(), type_name, encoding: *encoding };
@@ -84,14 +85,14 @@ impl NodeRuntime {
         self.send(&ToOrigin::Note { text }, &[]);
     }
 
-    /// Sends a message that is far shorter than any limit. Never waits for another thread, since the leader also calls
-    /// it.
+    /// Sends a message that is known to be far below the frame limit. This never waits for another thread, because the
+    /// leader thread also calls it.
     pub(super) fn send(&self, message: &ToOrigin<'_>, payload: &[u8]) {
         self.queue(message, payload);
         self.out.flush_if_idle();
     }
 
-    /// Queues a message that is far shorter than any limit.
+    /// Queues a message that is known to be far below the frame limit.
     pub(super) fn queue(&self, message: &ToOrigin<'_>, payload: &[u8]) {
         self.out.hold(|queue| {
             // A message beyond the limit is dropped.

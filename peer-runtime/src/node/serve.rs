@@ -1,8 +1,8 @@
 //! Serves the control connection with a leader and followers.
 //!
-//! The leader reads. Before it runs a call, it frees the [`Lead`]; afterwards it sends the reply itself, and takes the
-//! lead back if it is still free. So a short call needs no second thread, and a long call blocks no other. The replies of
-//! a burst of calls are sent together, at the latest by the next leader.
+//! The leader thread reads the connection. Before it runs a call, it releases the [`Lead`]. Afterwards it sends the
+//! reply itself, and takes the lead back if it is still free. So a short call needs no second thread, and a long call
+//! does not block other calls. The replies to a burst of calls are sent together, at the latest by the next leader.
 
 use std::thread;
 
@@ -26,7 +26,7 @@ pub(crate) fn serve_here(prepared: Prepared) -> ! {
     os::ignore_sigpipe();
     os::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
-        // Otherwise `ps` shows "exe".
+        // Set the process name, because `ps` would otherwise show "exe".
         os::set_process_name(&name);
     }
     serve_beside(prepared).started();
@@ -35,7 +35,7 @@ pub(crate) fn serve_here(prepared: Prepared) -> ! {
     }
 }
 
-/// Serves on new threads beside the caller.
+/// Starts serving the control connection on new threads, and returns to the caller.
 pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     if descriptors::are_closed() {
         halt::connection_lost();
@@ -47,14 +47,15 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     if node.spec.is_watched
         && let Some(console) = descriptors::console()
     {
-        // After the standard library's own handlers, if this node runs its main.
+        // If this node runs its main, this installs the crash handlers after the standard library's own handlers.
         os::announce_crashes(console);
     }
     erlang::relay_console(node);
     let lead = Lead::new(incoming)
         .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
     let lead = Box::leak(Box::new(lead));
-    // One thread leads and one runs calls. So a node that is started works even if it can start no more threads.
+    // Start two threads now, one to read and one to run calls. A started node then works even if it cannot start more
+    // threads later.
     if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
         boot::fail(&format!("cannot start a thread for calls: {error}; see `ulimit -u`"));
     }
@@ -63,7 +64,7 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
 
 /// Starts a thread that takes the lead when it is free.
 fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
-    // Counted from now on, so that no other thread also starts a follower.
+    // Count the follower before its thread starts, so that no other thread also starts one.
     if !lead.join() {
         return Ok(());
     }
@@ -79,7 +80,7 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
 fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
-    // Only a thread that reads notices that heartbeats have stopped.
+    // With heartbeats, some thread must always be reading, because only a reader notices that they have stopped.
     let must_read = matches!(node.spec.connect, Connect::Tcp { heartbeat: true, .. });
     let mut incoming = lead.wait();
     loop {
@@ -101,11 +102,12 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             && let Err(error) = follower(node, lead)
             && !lead.has_follower_soon()
         {
-            // The leader must continue to read: no other thread would notice a halt, or the end of the connection.
-            call::refuse(node, seq, &format!("the node cannot start a thread for it: {error}"));
+            // Refuse the call, because the leader must keep reading. No other thread would notice a halt request or a
+            // closed connection.
+            call::refuse(node, seq, &format!("the node cannot start a thread for the call: {error}"));
             continue;
         }
-        // What is read or queued already must not wait for this call.
+        // Wake a follower at once if there is buffered input or queued output, which must not wait for this call.
         if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
             lead.pass(incoming);
         } else {
@@ -115,7 +117,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             node.out.flush();
         }
         buffers::recycle(frame);
-        // As the leader, this thread sends its reply before it waits for the next frame.
+        // If this thread becomes the leader again, it flushes its reply before it waits for the next frame.
         match lead.take() {
             Some(leader) => incoming = leader,
             None => return node.out.flush(),
@@ -123,7 +125,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
     }
 }
 
-/// Reads the next frame. It is copied, so that the next leader can read into the buffer.
+/// Reads the next frame. The frame is copied, so that the next leader can reuse the read buffer.
 fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
     loop {
         match incoming.stream.next() {
@@ -146,11 +148,13 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             node.owner.event(&node.name, PeerEvent::Message(message));
         }
-        // The crash ends the node, once this thread has read the answer to its notice.
+        // Ignore the halt if a crash is pending. The crash ends the node, once this thread has read the origin's answer
+        // to the crash notice.
         ToPeer::Halt if os::has_unseen_crash() => {}
         ToPeer::Halt => halt::halt(0),
         ToPeer::Shutdown => {
-            // A hook may take long, and may wait for a message that the leader has to read.
+            // Run the stop hooks on another thread. A hook may be slow, or may wait for a message that the leader has
+            // to read.
             let hooks = threads::spawn("peer-stop", || halt::shut_down(node, 0));
             if hooks.is_err() {
                 halt::halt(0);

@@ -1,4 +1,4 @@
-//! Distribution as the control connection to a Rust origin.
+//! Runs the control connection to a Rust origin over Erlang distribution.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -19,12 +19,13 @@ struct Joined {
     node: Arc<distribution::Node>,
     /// The sending end of the control connection.
     output: OwnedFd,
-    /// A forked child must not end the connection.
+    /// The id of the process that connected. It is checked at exit, because a forked child must not close the
+    /// connection.
     os_pid: u32,
 }
 
 static JOINED: OnceLock<Joined> = OnceLock::new();
-/// Whether this process exits, and the origin has not confirmed its last frame yet.
+/// Whether this process is exiting, and still waits for the origin to confirm the last frame.
 static IS_CLOSING: Mutex<bool> = Mutex::new(false);
 static CLOSED: Condvar = Condvar::new();
 
@@ -41,12 +42,12 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     let own = encoded::term(&Term::Pid(process.pid().clone()));
-    // An error closes a socket, and that ends the node.
+    // Errors are ignored below: an error closes a socket, which ends the node.
     io_thread::spawn(async move {
         let _ = tunnel::receive(&received, &mut process).await;
         if std::mem::take(&mut *IS_CLOSING.lock()) {
             CLOSED.notify_one();
-            // The socket stays open, so that the process ends with its own status.
+            // Keep the socket open, so that the process exits with its own status.
             std::future::pending().await
         }
     });
@@ -59,12 +60,14 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
     Ok((input, output))
 }
 
-/// Waits until the origin has all frames that the node has written. It confirms that by the end of its process.
+/// Waits until the origin has received all frames that the node has written. The origin confirms this by ending its
+/// Erlang process for the connection.
 extern "C" fn finish() {
     let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
     let deadline = Deadline::after(LAST_WORDS);
     if let Some(node) = runtime::get() {
-        // A later write would fail, and end the process with another status.
+        // Flush and close the output now. A write after the shutdown would fail, and end the process with a different
+        // status.
         node.out.finish(&[], deadline);
     }
     *IS_CLOSING.lock() = true;

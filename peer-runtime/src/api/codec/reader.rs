@@ -1,4 +1,4 @@
-//! Postcard's deserializer, except that each `Vec<u8>` is copied at once, at any depth.
+//! A wrapper around postcard's deserializer that reads each `Vec<u8>` with a single copy, however deeply it is nested.
 
 use postcard::de_flavors::Slice;
 use postcard::{Error, Result};
@@ -27,7 +27,7 @@ impl<'de> Reader<'de> {
     }
 }
 
-/// Postcard reads the whole value, or refuses it.
+/// Defines the methods that delegate entirely to postcard, which either reads the value or returns an error.
 macro_rules! scalars {
     ($($method:ident)*) => { $(
         #[inline(always)]
@@ -114,7 +114,8 @@ impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
         Ok(Some(seed.deserialize(&mut *self.reader)?))
     }
 
-    /// A false length must not cause a large allocation.
+    /// Gives no hint if the declared length exceeds the input size, so that a corrupt length cannot cause a large
+    /// allocation.
     fn size_hint(&self) -> Option<usize> {
         (self.left <= self.reader.length).then_some(self.left)
     }

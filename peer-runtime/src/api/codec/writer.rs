@@ -1,4 +1,5 @@
-//! Postcard's serializer, except that each `Vec<u8>` is copied at once, at any depth. The bytes are the same.
+//! A wrapper around postcard's serializer that writes each `Vec<u8>` with a single copy, however deeply it is nested.
+//! The output is identical to postcard's.
 
 use postcard::ser_flavors::Flavor;
 use postcard::{Error, Result};
@@ -15,7 +16,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Postcard writes the whole value.
+/// Defines the methods that delegate the whole value to postcard.
 macro_rules! scalars {
     ($($method:ident($($name:ident: $type:ty),*))*) => { $(
         #[inline(always)]
@@ -25,7 +26,8 @@ macro_rules! scalars {
     )* };
 }
 
-/// Postcard writes the length or the variant, and the parts return to this serializer.
+/// Defines the methods for compound values. Postcard writes the length or the variant, and this serializer writes the
+/// elements.
 macro_rules! compounds {
     ($($parts:ident $method:ident($($name:ident: $type:ty),*))*) => { $(
         type $parts = Self;
@@ -108,7 +110,8 @@ impl Serializer for &mut Writer<'_> {
     }
 }
 
-/// Nothing stands between the parts of a value, or after them.
+/// Implements the traits that serialize the elements of a compound value. The format has no separators and no
+/// terminator.
 macro_rules! parts {
     ($($parts:ident: $($method:ident($($key:ty)?))+;)*) => { $(
         impl ser::$parts for &mut Writer<'_> {

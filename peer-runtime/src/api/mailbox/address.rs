@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 use crate::api::codec::Encoding;
 use crate::term::Term;
 
-/// The number of the root scope's mailboxes, in every process.
+/// The id of the root scope's mailbox table. It is the same in every process.
 pub(crate) const ROOT: u64 = 0;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Target {
     /// The mailbox of this name at the other end of the connection.
     Name(String),
-    /// One mailbox, in any process.
+    /// A specific mailbox, which may be in any process.
     Address { home: u128, table: u64, name: String },
-    /// A process of an Erlang node: a pid, or its name and that of its node.
+    /// A process on an Erlang node, given as a pid or as a registered name with a node name.
     Term(Term),
 }
 
@@ -30,7 +30,7 @@ impl Target {
     }
 }
 
-/// The recipient that `send` takes: a mailbox by its name, or by its address.
+/// The recipient argument of `send`: a mailbox name or a mailbox address.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -96,7 +96,7 @@ impl<T> Address<T> {
         Target::Address { home: self.home, table: self.table, name: self.name.clone() }
     }
 
-    /// The encoding of a message from a process with the build id `own`.
+    /// The encoding to use for a message to this address, if the sender has the build id `own`.
     pub(crate) fn encoding(&self, own: u128) -> Encoding {
         if self.build == own { Encoding::Postcard } else { Encoding::MessagePack }
     }

@@ -4,11 +4,11 @@ use super::address::{Address, Recipient, Target};
 use crate::term::{Atom, Pid, Term};
 use crate::util::mutex::Mutex;
 
-/// The mailboxes that have a pid. Its number is their position.
+/// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in this list.
 static PIDS: Mutex<Vec<Target>> = Mutex::new(Vec::new());
 
 impl Target {
-    /// The recipient that an Erlang node names by this term.
+    /// Converts a term from an Erlang node to a recipient. A pid that stands for a mailbox becomes that mailbox.
     pub(crate) fn of(term: Term) -> Self {
         match &term {
             Term::Pid(pid) if pid.creation == 0 => {
@@ -20,8 +20,8 @@ impl Target {
 }
 
 impl<T> Address<T> {
-    /// A pid for this mailbox, to which Erlang code can send. A node that is not distributed sends to it by way of its
-    /// group leader: `group_leader() ! {message, Pid, Message}`.
+    /// Returns a pid for this mailbox, so that Erlang code can send to it. An Erlang node that is not distributed must
+    /// send through its group leader: `group_leader() ! {message, Pid, Message}`.
     ///
     /// ```
     /// let inbox = peer::mailbox::<peer::erlang::Term>("inbox");
@@ -39,7 +39,7 @@ impl<T> Address<T> {
     }
 }
 
-/// A process of an Erlang node.
+/// Makes a process on an Erlang node the recipient.
 impl From<Pid> for Recipient {
     fn from(pid: Pid) -> Self {
         Self(Target::Term(Term::Pid(pid)))

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::fmt::Display;
 
-/// One argument. The method of this type passes a string or a path unchanged. Other values have that method from
-/// [`Displayed`] only, which passes their text.
+/// Wraps one command line argument in a macro. The inherent method `os_string` passes a string or a path unchanged. For
+/// other values, the call resolves to the method of [`Displayed`], which formats them.
 #[derive(Debug)]
 pub struct Argument<T>(pub T);
 

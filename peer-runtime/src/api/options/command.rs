@@ -4,10 +4,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// What a `Command` stores in place of a program, an argument or a directory with a NUL byte.
+/// The placeholder that a `Command` stores for a program, an argument or a directory that contains a NUL byte.
 const HAD_NUL: &str = "<string-with-nul>";
 
-/// What only the `Debug` output of a `Command` shows.
+/// The settings of a `Command` that are visible only in its `Debug` output.
 pub(super) struct Hidden {
     pub(super) clears_env: bool,
     pub(super) pipes_input: bool,
@@ -23,7 +23,8 @@ pub(crate) struct Unsupported {
 
 impl Hidden {
     pub(super) fn of(command: &Command) -> Self {
-        // Each field has a line. Strings are quoted and escaped, so none of them looks like a field.
+        // The pretty `Debug` output has one line per field. Strings are quoted and escaped, so no string can be
+        // mistaken for a field.
         let text = format!("{command:#?}");
         let lines: Vec<_> = text.lines().map(str::trim).collect();
         let after = |field: &str| lines.windows(2).find(|pair| pair[0] == field).map(|pair| pair[1]);
@@ -56,14 +57,15 @@ impl Hidden {
     }
 }
 
-/// The program, by a path from the directory of the origin. A `Command` finds a relative path from its own directory.
+/// The program's path as seen from the origin's directory. A `Command` resolves a relative path against its own
+/// `current_dir`, so that directory is prepended.
 pub(super) fn program(command: &Command) -> PathBuf {
     let program = Path::new(command.get_program());
     let is_path = program.as_os_str().as_encoded_bytes().contains(&b'/');
     command.get_current_dir().filter(|_| is_path).map_or_else(|| program.to_owned(), |dir| dir.join(program))
 }
 
-/// The variables that it sets or removes.
+/// The environment variables that `command` sets or removes.
 pub(super) fn variables(command: &Command) -> impl Iterator<Item = (OsString, Option<OsString>)> {
     command.get_envs().map(|(name, value)| (name.to_owned(), value.map(ToOwned::to_owned)))
 }

@@ -1,4 +1,4 @@
-//! The place of a peer in a test network.
+//! The endpoint at which a peer is attached to a test network.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -18,31 +18,32 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Endpoint {
-    /// The number of its network, which no other network of this process has.
+    /// The id of the endpoint's network, unique within this process.
     pub(crate) network: u32,
     pub(crate) ip: Ipv4Addr,
 }
 
 impl Endpoint {
-    /// The host number of the test itself. Nodes have the numbers below it, from 1.
+    /// The host number of the test itself. Nodes use the lower numbers, starting at 1.
     pub(crate) const CLIENT: u8 = 254;
 
-    /// Returns its IP address.
+    /// Returns the IP address of this endpoint.
     pub fn ip(&self) -> IpAddr {
         self.ip.into()
     }
 
-    /// Returns its IP address with this port.
+    /// Returns the socket address of `port` at this endpoint.
     pub fn addr(&self, port: u16) -> SocketAddr {
         (self.ip, port).into()
     }
 
-    /// Returns its host name: `n1`, `n2` and so on. Peers in the network resolve it; the test does not.
+    /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can resolve the name, but the
+    /// test cannot.
     pub fn host_name(&self) -> String {
         Self::name_of(self.host())
     }
 
-    /// Its host number, the last byte of its address.
+    /// The host number, which is the last byte of the IP address.
     pub(crate) fn host(self) -> u8 {
         self.ip.octets()[3]
     }
@@ -52,7 +53,7 @@ impl Endpoint {
     }
 }
 
-/// Shows its IP address.
+/// Shows the endpoint's IP address.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.ip.fmt(f)

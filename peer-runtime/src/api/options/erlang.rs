@@ -1,4 +1,4 @@
-//! The option `erlang`: a node of Erlang or Elixir.
+//! The option `erlang`, which starts an Erlang or Elixir node.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -9,10 +9,11 @@ use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::distribution::{Member, Node};
 use crate::util::sanitize;
 
-/// A peer that is a node of Erlang or Elixir. Needs the feature `erlang`, and an installed Erlang from OTP 25 on.
+/// The options of a peer that is an Erlang or Elixir node. Needs the feature `erlang`, and an installation of OTP 25 or
+/// later.
 ///
-/// [`Peer::apply`](crate::Peer::apply) calls its functions, and [`Peer::eval`](crate::Peer::eval) runs a text. All other
-/// operations work as with nodes of Rust. In OTP, every peer is such a node.
+/// [`Peer::apply`](crate::Peer::apply) calls the node's functions, and [`Peer::eval`](crate::Peer::eval) evaluates
+/// source code. All other operations work as they do for Rust nodes. In OTP, every peer is such a node.
 ///
 /// ```no_run
 /// use peer::erlang::Erlang;
@@ -39,13 +40,14 @@ pub struct Erlang {
 }
 
 impl Erlang {
-    /// A node of the `erl` in `PATH`.
+    /// Creates the options for a node that runs the `erl` found in `PATH`.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Starts Elixir in the node: the `elixir` in `PATH`. [`Peer::eval`](crate::Peer::eval) then runs Elixir, and
-    /// exceptions look as in Elixir. [`Peer::apply`](crate::Peer::apply) takes modules without their prefix: `"Enum"`.
+    /// Starts Elixir in the node, using the `elixir` found in `PATH`. [`Peer::eval`](crate::Peer::eval) then evaluates
+    /// Elixir code, and exceptions are formatted as in Elixir. [`Peer::apply`](crate::Peer::apply) accepts module names
+    /// without the `Elixir.` prefix, such as `"Enum"`.
     pub fn elixir(mut self) -> Self {
         self.is_elixir = true;
         self.app("elixir").app("logger")
@@ -57,7 +59,7 @@ impl Erlang {
         self
     }
 
-    /// Starts an application, and those that it needs, before the node counts as started.
+    /// Starts an application and its dependencies before the node counts as started.
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.apps.push(name.into());
         self
@@ -70,7 +72,7 @@ impl Erlang {
         self
     }
 
-    /// Uses the `erl` of the Erlang that is installed in `directory`, such as `/opt/otp-27`.
+    /// Uses the `erl` of the Erlang installation in `directory`, such as `/opt/otp-27`.
     pub fn install(mut self, directory: impl Into<PathBuf>) -> Self {
         self.install = Some(directory.into());
         self
@@ -85,12 +87,12 @@ impl Erlang {
         self
     }
 
-    /// Makes the node a part of the cluster of `node`. By default, only a peer with
-    /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. Its `HOME` is a directory of the test,
-    /// in which it finds the cookie.
+    /// Makes the node join the cluster of `node`. By default, only a peer with
+    /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. The peer's `HOME` is set to a
+    /// test directory that contains the cookie.
     ///
-    /// Its name there is the name of the peer with the host of `node`, such as `store@localhost`. The option `host`
-    /// sets another host. The start connects the two nodes.
+    /// In the cluster, the node's name consists of the peer's name and the host of `node`, such as `store@localhost`.
+    /// The option `host` sets another host. The start connects the two nodes.
     ///
     /// ```no_run
     /// use peer::erlang::{self, Atom, Erlang};
@@ -108,13 +110,15 @@ impl Erlang {
         self
     }
 
-    /// Makes the node distributed, with this cookie. It can connect to the other peers of this process that have the same
-    /// one. The cookie appears on no command line and in no report. Default: that of its cluster, which is random.
+    /// Makes the node distributed, with this cookie. The node can connect to the other peers of this process that have
+    /// the same cookie. The cookie appears on no command line and in no report. Default: the random cookie of the
+    /// node's cluster.
     ///
     /// Any user of this machine who guesses the cookie can run commands in the node. Prefer
     /// [`distributed`](Self::distributed).
     ///
-    /// The start fails with `is_bad_option` together with [`cluster`](Self::cluster), which has a cookie of its own.
+    /// The start fails with `is_bad_option` if this option is combined with [`cluster`](Self::cluster), because a
+    /// cluster has its own cookie.
     ///
     /// ```
     /// let cookie = std::fs::read_to_string("/proc/sys/kernel/random/uuid")?;
@@ -127,10 +131,12 @@ impl Erlang {
         self
     }
 
-    /// Makes the node distributed under the options `name`, `host` and `longnames`, as every named peer is in OTP.
+    /// Makes the node distributed, as every named peer is in OTP. The options `name`, `host` and `longnames` determine
+    /// its node name.
     ///
-    /// On this machine, it shares a random cookie with the other such peers of this process. Behind an `exec` such as `ssh`
-    /// or `docker`, it uses the cookie, the EPMD and the network interfaces that `erl` uses there.
+    /// On this machine, the node shares a random cookie with the other distributed peers of this process. If an `exec`
+    /// such as `ssh` or `docker` starts the node, it uses the cookie, the EPMD and the network interfaces that `erl`
+    /// uses on that host.
     ///
     /// ```
     /// use peer::erlang::Erlang;
@@ -161,20 +167,21 @@ impl Erlang {
         let has_release = |root: &PathBuf| root.join("releases").join(release).is_dir();
         match &self.install {
             Some(root) if has_release(root) => return Ok(()),
-            Some(_) => return refuse("`Erlang::install` selects a release, too: remove one of them"),
+            Some(_) => return refuse("`Erlang::install` selects another release: remove one of them"),
             None => {}
         }
         let found = installations().into_iter().find(has_release);
         self.install = Some(found.ok_or_else(|| {
             let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
             Error::new(ErrorKind::NotAvailable, Operation::Start, what)
-                .hint("add its directory `bin` to the end of PATH")
+                .hint("add the `bin` directory of that release to the end of PATH")
         })?);
         Ok(())
     }
 }
 
-/// The root of each Erlang whose `bin/erl` is in `PATH`, and of each one behind the shims of asdf or mise in `PATH`.
+/// The root directories of all Erlang installations that are reachable through `PATH`, either by their `bin/erl` or
+/// through the shims of asdf or mise.
 fn installations() -> Vec<PathBuf> {
     let mut roots = Vec::new();
     for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
@@ -190,7 +197,7 @@ fn installations() -> Vec<PathBuf> {
     roots
 }
 
-// Leaves the cookie out.
+// Delegates to `Display`, which hides the cookie.
 impl fmt::Debug for Erlang {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{self}")

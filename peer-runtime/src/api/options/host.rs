@@ -9,20 +9,21 @@ use std::time::Duration;
 use super::Exec;
 use crate::util::setting;
 
-/// The variable with the default of [`Host::timeout`].
+/// The environment variable that sets the default for [`Host::timeout`].
 const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 
-/// Where a peer runs, if not on this machine: behind `ssh`, in a container, in a job of a batch system. Needs the feature
+/// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch job. Needs the feature
 /// `hosts`.
 ///
-/// The host needs no installation. The origin copies its own executable there, and starts the peer as on this machine:
-/// `args`, `env`, `own_dir`, `pause`, `kill`, `restart` and reports about leaked processes work as they do here. When the
-/// test ends, or the origin or the connection is lost, everything below the peer ends, too.
+/// Nothing needs to be installed on the host. The origin copies its own executable there, and starts the peer as on
+/// this machine: `args`, `env`, `own_dir`, `pause`, `kill`, `restart` and reports about leaked processes all work as
+/// they do locally. When the test ends, or the origin or the connection is lost, all descendant processes of the peer
+/// end, too.
 ///
-/// Each constructor builds a command line for a program that must be installed here: `ssh`, `docker`, `podman`, `srun`,
-/// `kubectl`. So its configuration, its agents and its contexts apply.
+/// Each constructor builds a command line for a launcher that must be installed on this machine: `ssh`, `docker`,
+/// `podman`, `srun` or `kubectl`. The launcher's own configuration, agents and contexts therefore apply.
 ///
-/// In OTP, `exec` and `post_process_args` do a part of this.
+/// In OTP, `exec` and `post_process_args` cover part of this.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -34,27 +35,27 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[must_use = "a host has no effect until it is the option `on` of a peer"]
+#[must_use = "a host has no effect until it is passed to the option `on` of a peer"]
 pub struct Host {
     pub(crate) launcher: Launcher,
-    /// The arguments of the user for the launcher.
+    /// Extra launcher arguments that the user has given.
     pub(crate) args: Vec<OsString>,
     timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Launcher {
-    /// None: this machine.
+    /// No launcher: the peer runs on this machine.
     Here,
-    /// The next one of `PEER_PLACEMENT`.
+    /// The next host listed in `PEER_PLACEMENT`.
     Placed,
     Ssh(OsString),
     /// `docker` or `podman`, and the image.
     Container(&'static str, OsString),
     Srun,
-    /// The pod.
+    /// The name of a running pod.
     Kubectl(OsString),
-    /// The file with the manifest of a pod.
+    /// The path of a pod manifest.
     PodTemplate(OsString),
     Command(Exec),
 }
@@ -64,13 +65,13 @@ impl Host {
         Self { launcher, args: Vec::new(), timeout: None }
     }
 
-    /// This machine, also for a peer that `PEER_PLACEMENT` would place elsewhere.
+    /// This machine. The peer runs here even if `PEER_PLACEMENT` would place it elsewhere.
     pub fn here() -> Self {
         Self::new(Launcher::Here)
     }
 
-    /// The next host of `PEER_PLACEMENT`, or this machine without that variable. Peers with `exec` or `program` move only
-    /// with this.
+    /// The next host listed in `PEER_PLACEMENT`, or this machine if that variable is not set. `PEER_PLACEMENT` applies
+    /// to a peer with `exec` or `program` only if the peer uses this host.
     pub fn placed() -> Self {
         Self::new(Launcher::Placed)
     }
@@ -82,8 +83,8 @@ impl Host {
         Self::new(Launcher::Ssh(destination.into()))
     }
 
-    /// A new Docker container of `image` for each peer. It lives until the test ends, so it is still there after a
-    /// restart of the peer.
+    /// Runs each peer in a new Docker container created from `image`. The container lives until the test ends, so it
+    /// survives a restart of the peer.
     pub fn docker(image: impl Into<OsString>) -> Self {
         Self::new(Launcher::Container("docker", image.into()))
     }
@@ -93,15 +94,17 @@ impl Host {
         Self::new(Launcher::Container("podman", image.into()))
     }
 
-    /// A new job step of Slurm for each peer, with these arguments of `srun`, such as `["--partition=test"]`.
+    /// Runs each peer in a new Slurm job step. `args` are passed to `srun`, for example `["--partition=test"]`.
     pub fn srun<I: IntoIterator<Item: Into<OsString>>>(args: I) -> Self {
         Self::new(Launcher::Srun).args(args)
     }
 
-    /// A pod of Kubernetes. `pod` is the name of a running pod, which its peers share, or a *template*: the path of a
-    /// manifest that ends with `.yaml`, `.yml` or `.json`. From a template, each peer gets a new pod until its test ends.
+    /// A Kubernetes pod. `pod` is either the name of a running pod, which its peers share, or a *template*: the path of
+    /// a manifest that ends with `.yaml`, `.yml` or `.json`. With a template, each peer gets a new pod, which lives
+    /// until the test ends.
     ///
-    /// Only the extension decides: `Host::kubectl("manifests/db")` names a pod, even if that file exists.
+    /// Only the extension marks a template: `Host::kubectl("manifests/db")` names a pod, even if a file with that path
+    /// exists.
     ///
     /// The image needs `sh` and the usual commands, such as `head`. BusyBox is enough.
     pub fn kubectl(pod: impl Into<OsString>) -> Self {
@@ -110,8 +113,8 @@ impl Host {
         Self::new(if is_template { Launcher::PodTemplate(pod) } else { Launcher::Kubectl(pod) })
     }
 
-    /// Any other program that runs a command elsewhere, with leading arguments: `("lxc", ["exec", "db1", "--"])`. It
-    /// must pass standard input and output unchanged.
+    /// Uses any other program that runs a command on another host, given with its leading arguments: `("lxc", ["exec",
+    /// "db1", "--"])`. The program must forward standard input and output unchanged.
     pub fn command(command: impl Into<Exec>) -> Self {
         Self::new(Launcher::Command(command.into()))
     }
@@ -138,12 +141,14 @@ impl Host {
         setting::variable(TIMEOUT, setting::duration)
     }
 
-    /// The time-out that the user has set. A start has refused an invalid variable before.
+    /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value of the variable is
+    /// ignored here, because the start has already rejected it.
     pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
         self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
     }
 
-    /// This host, with the arguments and the time-out of `Host::placed()`.
+    /// A copy of this host that takes over the arguments and the time-out of `placed`, the `Host::placed()` that it
+    /// replaces.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
         Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
     }
@@ -170,7 +175,7 @@ impl Host {
     }
 }
 
-/// The hosts of a list such as `ssh:db1,db2`. A name without a kind has that of the one before it.
+/// Parses a host list such as `ssh:db1,db2`. An entry without a kind prefix inherits the kind of the previous entry.
 pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
     let mut kind = "";
     let mut hosts = Vec::new();
@@ -190,7 +195,7 @@ fn is_kind(word: &str) -> bool {
     ["here", "ssh", "docker", "podman", "srun", "kubectl"].iter().any(|kind| kind.eq_ignore_ascii_case(word.trim()))
 }
 
-/// The error of a text that names no [`Host`].
+/// The error returned when a string cannot be parsed as a [`Host`].
 ///
 /// ```
 /// let error: peer::InvalidHost = "db1".parse::<peer::Host>().unwrap_err();
@@ -202,7 +207,8 @@ fn is_kind(word: &str) -> bool {
 )]
 pub struct InvalidHost(String);
 
-/// Reads what `Display` shows, without arguments: `ssh:admin@db1`, `docker:debian:stable-slim`, `srun`, `here`.
+/// Parses the format that `Display` writes, which has no launcher arguments: `ssh:admin@db1`,
+/// `docker:debian:stable-slim`, `srun`, `here`.
 ///
 /// ```
 /// assert_eq!("ssh:db1".parse(), Ok(peer::Host::ssh("db1")));

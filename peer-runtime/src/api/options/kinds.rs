@@ -1,4 +1,4 @@
-//! The types of single options.
+//! The value types of individual start options.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -12,7 +12,7 @@ use crate::util::timeouts::display;
 
 /// The control connection between origin and peer. When it closes, the peer ends.
 ///
-/// Mirrors OTP's `connection()`. Departure: a bare port listens on loopback only.
+/// Mirrors OTP's `connection()`. Unlike in OTP, the origin listens only on loopback if no address is given.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -32,8 +32,8 @@ pub enum Connection {
     Tcp(u16),
     /// TCP: the origin listens on this address and port, or on a free port for 0.
     TcpAt(IpAddr, u16),
-    /// Erlang distribution. The node joins the cluster of a hidden node of this process, where nodes of Erlang and Rust
-    /// can call each other. It works on this machine only.
+    /// Erlang distribution. The node joins the cluster of a hidden node in this process, in which Erlang and Rust nodes
+    /// can call each other. This works only for peers on this machine.
     #[cfg(feature = "erlang")]
     Distribution,
 }
@@ -46,8 +46,8 @@ impl Connection {
 
 /// What happens when a peer goes down by itself, and so closes the control connection.
 ///
-/// Mirrors OTP's `peer_down`. It also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does not fail
-/// the test.
+/// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does
+/// not fail the test.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -61,7 +61,8 @@ pub enum PeerDown {
     Stop,
     /// The control process continues. The peer is down, and [`Peer::stop`](crate::Peer::stop) still succeeds.
     Continue,
-    /// A linked peer fails its test at once, with a report. A program ends with it.
+    /// If the peer is linked, its test fails at once, with a report. If the origin is a program and not a test, that
+    /// program exits.
     Crash,
 }
 
@@ -83,11 +84,11 @@ pub enum Crashes {
 
 /// How [`Peer::stop`](crate::Peer::stop) stops a peer.
 ///
-/// Mirrors OTP's `shutdown`. Time-outs are at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A process that still runs
-/// afterwards is killed, with everything below it.
+/// Mirrors OTP's `shutdown`. Time-outs must be at least 1 s, or [`UNLIMITED`](crate::UNLIMITED). A process that still
+/// runs after the time-out is killed, together with its descendants.
 ///
-/// A [`program`](crate::StartOptions::program) gets SIGTERM where a node gets a message. `Close` closes its standard
-/// input.
+/// A [`program`](crate::StartOptions::program) receives SIGTERM instead of the stop message that a node receives.
+/// `Close` closes the program's standard input.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -102,7 +103,7 @@ pub enum Crashes {
 pub enum Shutdown {
     /// Closes the control connection and returns at once.
     Close,
-    /// [`HaltWithin`](Self::HaltWithin) 5 s.
+    /// The same as [`HaltWithin`](Self::HaltWithin) with a time-out of 5 s.
     #[default]
     Halt,
     /// Ends the node at once, without its stop hooks.
@@ -110,8 +111,8 @@ pub enum Shutdown {
     /// Runs the stop hooks of the node, then ends it. A node with a `main` ([`exec`](crate::StartOptions::exec)) and
     /// without hooks gets SIGTERM, as in production; see [`node::on_stop`](crate::node::on_stop).
     ///
-    /// If [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart) of a linked peer takes longer, or the peer
-    /// ends with a status other than 0, the test fails as after a crash, unless it calls
+    /// The test fails as it does after a crash if [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart) of a
+    /// linked peer exceeds the time-out, or if the peer exits with a status other than 0. To accept such an exit, call
     /// [`exit_status`](crate::Peer::exit_status) after `stop`.
     Graceful(Duration),
     /// Sends this signal to the process.
@@ -132,8 +133,8 @@ impl fmt::Display for Shutdown {
 
 /// A signal that [`Peer::signal`](crate::Peer::signal) or [`Shutdown::Signal`] sends to the process of a peer.
 ///
-/// For SIGSTOP and SIGCONT, use [`Peer::pause`](crate::Peer::pause) and [`Peer::resume`](crate::Peer::resume). They
-/// also act on everything below the process.
+/// For SIGSTOP and SIGCONT, use [`Peer::pause`](crate::Peer::pause) and [`Peer::resume`](crate::Peer::resume), which
+/// also act on all descendants of the process.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -153,9 +154,10 @@ pub enum Signal {
     Hup,
     /// SIGINT: Ctrl-C.
     Int,
-    /// SIGQUIT: Ctrl and the backslash.
+    /// SIGQUIT: Ctrl-Backslash.
     Quit,
-    /// SIGKILL: ends the process, whatever it is doing. [`Peer::kill`](crate::Peer::kill) also waits for the end.
+    /// SIGKILL: ends the process, whatever it is doing. [`Peer::kill`](crate::Peer::kill) also waits until the process
+    /// has exited.
     Kill,
     /// SIGUSR1.
     Usr1,
@@ -216,10 +218,11 @@ impl fmt::Display for Signal {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Input {
-    /// It is empty: a reader finds the end of the file.
+    /// Standard input is empty: a read returns end-of-file.
     #[default]
     Empty,
-    /// The test writes it with [`Peer::input`](crate::Peer::input). A reader waits for that.
+    /// The test writes to standard input with [`Peer::input`](crate::Peer::input). A read blocks until the test has
+    /// written.
     Fed,
 }
 
@@ -236,11 +239,11 @@ pub struct Exec {
     pub(crate) args: Vec<OsString>,
 }
 
-/// Programs that start others on another machine or in a container.
+/// Programs that start a command on another machine or in a container.
 const LAUNCHERS: [&str; 5] = ["ssh", "docker", "podman", "kubectl", "srun"];
 
 impl Exec {
-    /// Why it cannot be executed, if that is certain.
+    /// The reason why this command can never be executed, if there is an obvious one.
     pub(super) fn problem(&self) -> Option<&'static str> {
         if self.program.as_os_str().is_empty() {
             return Some("the program is empty");
@@ -249,8 +252,8 @@ impl Exec {
         words.any(|word| word.as_encoded_bytes().contains(&0)).then_some("it contains a NUL byte")
     }
 
-    /// The program, if it is one of [`LAUNCHERS`]. Other prefixes (`env`, `nice`, `strace`, `sh`) start the node on
-    /// this machine.
+    /// The program name, if it is one of [`LAUNCHERS`]. Other wrapper commands (`env`, `nice`, `strace`, `sh`) start
+    /// the node on this machine.
     pub(crate) fn launcher(&self) -> Option<&'static str> {
         let name = self.program.file_name()?;
         LAUNCHERS.into_iter().find(|launcher| name == *launcher)

@@ -1,4 +1,4 @@
-//! `wait_boot`: waiting for a boot, being notified of it, or neither.
+//! The option `wait_boot`: a start can wait for the boot, send a notice when the boot ends, or do neither.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::util::timeouts::{BOOT, Deadline, HALT, display};
 /// ```
 #[derive(Clone, Debug)]
 pub enum WaitBoot {
-    /// The start waits until the peer has started, at most this long or [`UNLIMITED`](crate::UNLIMITED). A peer that
-    /// needs longer is killed.
+    /// The start waits until the peer has started, for at most this duration, which can be
+    /// [`UNLIMITED`](crate::UNLIMITED). A peer that needs longer is killed.
     For(Duration),
-    /// The start returns at once. The receiver gets a notice when the peer has started, or when its boot has failed. A
-    /// boot fails after 15 s.
+    /// The start returns at once. The receiver gets a notice when the peer has started, or when its boot has failed.
+    /// The boot times out after 15 s.
     Notify(BootNotify),
     /// The start returns at once, without a notice.
     No,
@@ -108,12 +108,12 @@ impl BootNotices {
         Self { sender, receiver }
     }
 
-    /// Returns the option that sends the notice of a boot to this receiver, with this `tag`.
+    /// Returns a `wait_boot` value that makes the start send its boot notice to this receiver, marked with `tag`.
     pub fn tagged(&self, tag: impl Into<String>) -> WaitBoot {
         WaitBoot::Notify(BootNotify { tag: tag.into(), sender: self.sender.clone() })
     }
 
-    /// Waits for the next notice, at most 20 s: a boot takes at most 15 s by default.
+    /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s.
     ///
     /// # Errors
     /// `is_timeout` if no notice arrives in time.
@@ -135,7 +135,7 @@ impl BootNotices {
     }
 }
 
-/// The receiver and the tag of a notice. [`BootNotices::tagged`] creates it.
+/// Specifies which receiver gets a boot notice, and with which tag. [`BootNotices::tagged`] creates it.
 ///
 /// ```
 /// use peer::WaitBoot;

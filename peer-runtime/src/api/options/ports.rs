@@ -1,11 +1,11 @@
 //! The named ports of a peer.
 
-/// Names and numbers, in the order in which they were declared.
+/// Port names and port numbers, in declaration order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamedPorts(pub(crate) Vec<(String, u16)>);
 
 impl NamedPorts {
-    /// Panics for an unknown name, which is a typing error in the test.
+    /// Returns the port called `name`. Panics if the name is unknown, since that is a typo in the test.
     #[track_caller]
     pub(crate) fn get(&self, name: &str) -> u16 {
         let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {

@@ -1,4 +1,4 @@
-//! `ready`: when a program counts as started.
+//! The option `ready`, which defines when a program counts as started.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -17,12 +17,12 @@ pub(crate) use url::{Request, Server, Url};
 
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
-/// The start waits for it as long as [`wait_boot`](crate::StartOptions::wait_boot) says. If the program ends first, the
-/// start fails at once, with the exit status and the last output.
+/// The start waits for the condition for as long as [`wait_boot`](crate::StartOptions::wait_boot) allows. If the
+/// program exits first, the start fails at once, and the error has the exit status and the last output.
 ///
-/// An earlier server cannot satisfy a condition. Before each start and restart, `peer` tries the condition once. If it
-/// already holds, the start fails with `is_bad_option`, and spawns nothing. [`File`](Self::File) waits for a change
-/// instead.
+/// A server left over from an earlier run cannot satisfy a condition, because `peer` checks the condition once before
+/// each start and restart. If the condition already holds, the start fails with `is_bad_option`, and spawns nothing.
+/// [`File`](Self::File) instead waits for the file to change.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -46,7 +46,7 @@ pub(crate) enum ReadyCondition {
     File(PathBuf),
     Probe(Exec),
     Unix(PathBuf),
-    /// Without a status, any of 200 to 299 counts.
+    /// The URL and the expected status. If no status is given, any status from 200 to 299 is accepted.
     Http(Url, Option<u16>),
     Check(Check),
 }
@@ -62,8 +62,8 @@ impl Ready {
         Self(ReadyCondition::Line(text.into()))
     }
 
-    /// Ready when this port of 127.0.0.1 accepts a connection, which is then closed. On another host, it is this port of
-    /// [`Peer::ip`](crate::Peer::ip).
+    /// Ready when this port on 127.0.0.1 accepts a connection, which is then closed. For a peer on another host, the
+    /// port is checked at [`Peer::ip`](crate::Peer::ip).
     ///
     /// Each test needs a port of its own: see [`free_port`](crate::free_port).
     ///
@@ -77,11 +77,11 @@ impl Ready {
         Self(ReadyCondition::Tcp(SocketAddr::new(address.into(), port)))
     }
 
-    /// Ready when this file exists and has changed since before the start: a file of an earlier run does not count. A
-    /// relative path starts at the working directory of the program. The file may still be empty.
+    /// Ready when this file exists and was created or changed after the start began, so a file from an earlier run does
+    /// not count. A relative path is resolved against the program's working directory. The file may still be empty.
     ///
-    /// A change does not count while a process has the file open for writing that already had it open before the start.
-    /// If the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
+    /// Changes are ignored as long as a process that opened the file before the start still has it open for writing. If
+    /// the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
     ///
     /// ```
     /// use peer::prelude::*;
@@ -101,17 +101,18 @@ impl Ready {
     /// repeatedly, one run at a time, in the directory and with the environment of the program. A run is killed after
     /// 5 s.
     ///
-    /// The first run precedes the spawn, and must fail. So the command should try once, and not wait for the program.
+    /// The command first runs before the program is spawned, and that run must fail. So the command should check once,
+    /// and not wait for the program.
     pub fn Probe(command: impl Into<Exec>) -> Self {
         Self(ReadyCondition::Probe(command.into()))
     }
 
-    /// Ready when the Unix socket at this path accepts a connection, which is then closed. A relative path starts at the
-    /// working directory of the program, and the path can have any length. The socket file of an earlier run does not
-    /// count. On Linux, `"@name"` is an abstract socket.
+    /// Ready when the Unix socket at this path accepts a connection, which is then closed. A relative path is resolved
+    /// against the program's working directory, and the path can have any length. A socket file from an earlier run
+    /// does not count. On Linux, `"@name"` is an abstract socket.
     ///
-    /// The start fails with `is_bad_option` if another process already listens there, if the peer runs on another host,
-    /// and for an abstract socket in a network.
+    /// The start fails with `is_bad_option` if another process already listens on the socket, if the peer runs on
+    /// another host, or if the socket is abstract and the peer is in a test network.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -127,11 +128,13 @@ impl Ready {
     /// Ready when a GET request for this URL gets a status from 200 to 299. The request uses HTTP/1.1 and no proxy,
     /// follows no redirect, and is repeated if it gets no status within 5 s. A time-out reports the last status.
     ///
-    /// The URL may lack `http://`, and may contain `user:password@`, which reports hide. `localhost` is 127.0.0.1 or
-    /// `::1`. On another host and in a network, `localhost` and 127.0.0.1 stand for [`Peer::ip`](crate::Peer::ip).
+    /// The `http://` prefix is optional. The URL may contain `user:password@`, which is hidden in reports. `localhost`
+    /// means 127.0.0.1 or `::1`. For a peer on another host or in a test network, `localhost` and 127.0.0.1 stand for
+    /// [`Peer::ip`](crate::Peer::ip).
     ///
-    /// The start fails with `is_bad_option` if another process already listens on the port, for `https`, and for the name
-    /// of a host in a network. For TLS, or to ask through a proxy that already runs, use [`Check`](Self::Check).
+    /// The start fails with `is_bad_option` if another process already listens on the port, if the scheme is `https`,
+    /// or if the URL has a host name and the peer is in a test network. For TLS, or to send the request through a proxy
+    /// that is already running, use [`Check`](Self::Check).
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -145,7 +148,7 @@ impl Ready {
         Self(ReadyCondition::Http(Url::new(url.as_ref()), None))
     }
 
-    /// Like [`Http`](Self::Http), with exactly this status.
+    /// Like [`Http`](Self::Http), but the response must have exactly this status.
     ///
     /// ```
     /// let ready = peer::Ready::HttpStatus("localhost:9200", 401);
@@ -158,12 +161,13 @@ impl Ready {
     /// Ready when this async closure returns `true`, `Some` or `Ok`, but not `Ok(false)` or `Some(false)`. It is
     /// called repeatedly, also at each restart. A time-out reports its last error, and a panic fails the start at once.
     ///
-    /// The first call precedes the spawn, and must fail. So the closure should try once, and not wait for the program. A
-    /// call is cancelled after 5 s, and that limit then doubles.
+    /// The closure is first called before the program is spawned, and that call must fail. So the closure should check
+    /// once, and not wait for the program. A call is cancelled after 5 s, and each cancellation doubles that limit.
     ///
-    /// Each call has a thread of the test process, in a tokio runtime of `peer`. So it may block, and the test needs no
-    /// runtime. Run a client that has its own runtime in `tokio::task::spawn_blocking`. The thread belongs to no scope:
-    /// call [`priv_dir`](crate::priv_dir) outside the closure.
+    /// Each call runs on its own thread of the test process, inside a tokio runtime that `peer` provides. So the
+    /// closure may block, and the test needs no runtime. If a client has its own runtime, run that client in
+    /// `tokio::task::spawn_blocking`. The thread belongs to no scope, so call [`priv_dir`](crate::priv_dir) outside the
+    /// closure.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -201,9 +205,9 @@ impl Ready {
 }
 
 impl ReadyCondition {
-    /// Whether the origin can check it only for a program on the same machine.
+    /// Whether the origin can check this condition only if the program runs on the same machine.
     pub(super) fn is_local(&self) -> bool {
-        // 127.0.0.1 stands for the address of the peer.
+        // 127.0.0.1 does not count as local, because it stands for the peer's address.
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),
@@ -213,7 +217,7 @@ impl ReadyCondition {
         }
     }
 
-    /// Why it is never ready, if that is certain.
+    /// The reason why this condition can never hold, if there is an obvious one.
     pub(super) fn problem(&self) -> Option<&'static str> {
         match self {
             Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
@@ -234,13 +238,13 @@ impl ReadyCondition {
     }
 }
 
-/// The name of an abstract socket, which is written with `@` or a NUL byte before it.
+/// The name of the abstract socket that `path` denotes, if `path` starts with `@` or a NUL byte.
 pub(crate) fn abstract_name(path: &Path) -> Option<&OsStr> {
     let [b'@' | 0, name @ ..] = path.as_os_str().as_bytes() else { return None };
     Some(OsStr::from_bytes(name))
 }
 
-/// [`Ready::Spawned`].
+/// The default is [`Ready::Spawned`].
 impl Default for Ready {
     fn default() -> Self {
         Self::Spawned

@@ -1,4 +1,4 @@
-//! The check of all options, before anything is spawned.
+//! Validates all start options before anything is spawned.
 
 use std::ffi::OsStr;
 use std::fmt::Display;
@@ -11,10 +11,11 @@ use crate::util::name;
 use crate::util::setting;
 use crate::util::timeouts::display;
 
-/// The shortest time-out that a shutdown policy takes, as in OTP.
+/// The minimum time-out that a shutdown policy accepts, as in OTP.
 const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
 
-/// The range of `frame_limit`. The protocol needs the minimum, and a length has four bytes.
+/// The valid range of `frame_limit`. The protocol's own messages need the minimum, and the four-byte length field sets
+/// the maximum.
 const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
 const NUL: &str = "it contains a NUL byte";
@@ -25,7 +26,7 @@ fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<()
 
 impl StartOptions {
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        // A program without our harness has not checked them.
+        // Validate the on/off environment variables here, because a program without our harness has not done so.
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
@@ -44,7 +45,7 @@ impl StartOptions {
             return refuse(
                 "release",
                 format!("{release:?}"),
-                "set `exec`, too: the name of the program; for a release of OTP, set `erlang`",
+                "also set `exec` to the name of the program; for an OTP release, set `erlang`",
             );
         }
         self.verify_erlang()?;
@@ -54,7 +55,7 @@ impl StartOptions {
         self.verify_ready()?;
         self.verify_directory()?;
         if !self.files.is_empty() && !self.own_dir {
-            return refuse("files", format!("{:?}", self.files), "they need a directory: set `own_dir: true`");
+            return refuse("files", format!("{:?}", self.files), "the files need a directory: set `own_dir: true`");
         }
         if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
             return refuse("args", format!("{arg:?}"), NUL);
@@ -102,7 +103,7 @@ impl StartOptions {
         }
     }
 
-    /// Sets the options that others imply.
+    /// Turns on the options that other options imply.
     pub(crate) fn imply(&mut self) {
         self.disk |= self.fillable;
         self.own_dir |= self.disk;
@@ -111,7 +112,7 @@ impl StartOptions {
     /// Makes paths absolute, so that a restart finds them after the origin has changed its directory.
     pub(crate) fn settled(mut self) -> Result<Self, Error> {
         if self.on.is_some() {
-            // The connection to the host carries everything.
+            // All traffic goes through the connection to the host, so the option `connection` does not apply.
             self.connection = Connection::StandardIo;
             return Ok(self);
         }
@@ -196,7 +197,7 @@ impl StartOptions {
             return refuse("current_dir", value, NUL);
         }
         if self.on.is_some() {
-            return Ok(()); // The host finds out.
+            return Ok(()); // A missing directory is detected on the host.
         }
         match std::fs::metadata(dir) {
             Ok(found) if found.is_dir() => Ok(()),
@@ -205,7 +206,7 @@ impl StartOptions {
         }
     }
 
-    /// Rejects options of nodes if there is a `program`, and options of programs if there is none.
+    /// Rejects node-only options if `program` is set, and program-only options if it is not.
     fn verify_program(&self) -> Result<(), Error> {
         let Some(program) = &self.program else {
             if self.separate_stderr {
@@ -247,7 +248,7 @@ impl StartOptions {
         let Some(ready) = &self.ready else { return Ok(()) };
         let problem = match ready.0 {
             _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => {
-                Some("only a `program` or the server of `exec` needs it: this node reports when it has started")
+                Some("it applies only with `program` or `exec`: this node reports when it has started")
             }
             ReadyCondition::Line(_) if !self.relays_console() => {
                 Some("with `detached: false`, the origin gets no output")

@@ -68,7 +68,7 @@ fn the_state_shows_a_stop_unless_a_kill_overtook_it() {
 fn observations_and_policies() {
     use Verdict::{Excused, Expected, Fails, Ignored, Reported};
     let (crash, failed_stop) = (unasked(ABORTED), stopped(true, false, Reason::Exited(3)));
-    // For the policies `Fail`, `Report` and `Ignore`.
+    // Each row ends with the expected verdicts for the policies `Fail`, `Report` and `Ignore`.
     let rows: [(_, &[_], _); 9] = [
         (&crash, &[], [Fails, Reported, Ignored]),
         (&crash, &[Observation::Output], [Fails, Reported, Ignored]),

@@ -1,4 +1,4 @@
-//! Why a peer did not start. It becomes text only when it is displayed.
+//! The reasons why a peer did not start. They are stored as data, and formatted only when the error is displayed.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use crate::util::timeouts::display;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {
     Spawn(SpawnProblem),
-    /// There is no connection to its host.
+    /// The peer could not be started on its host.
     Host(HostFailure),
     Down {
         phase: BootPhase,
         reason: Reason,
         /// The last output that explains the reason.
         explanation: Option<String>,
-        /// Whether [`Peer::kill`](crate::Peer::kill) ended it.
+        /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
         by_kill: bool,
         timeout: Duration,
         command_line: String,
@@ -29,24 +29,26 @@ pub(crate) enum BootFailure {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootPhase {
-    /// The node had not sent its hello. It runs the executable of the option `exec`, or this one.
+    /// The node had not sent its hello message. `has_exec` is true if it runs the program of the option `exec`, and
+    /// false if it runs the origin's executable.
     Hello { has_exec: bool },
-    /// The program of the option `exec` does not know the argument that makes it a node, and complained about it.
+    /// The `exec` program did not recognise the command line argument that makes it a node, and printed an error about
+    /// it.
     Refused,
     /// The node had sent its hello, and had not reported that it was started.
     Entered { has_exec: bool },
     Ready {
         waited_for: String,
-        /// What the last attempt found.
+        /// The result of the last readiness check.
         last: Option<String>,
-        /// Why it could never become ready.
+        /// The reason why the program could never become ready, if known.
         problem: Option<String>,
-        /// What to change, if the attempts showed that.
+        /// Advice on what to change, if the readiness checks revealed it.
         advice: Option<String>,
     },
-    /// A node of Erlang had booted, but could not start for this reason.
+    /// An Erlang node had booted, but could not start for this reason.
     Erlang(String),
-    /// A node of Erlang had printed nothing, and had not connected by distribution.
+    /// An Erlang node had printed nothing, and had not connected over distribution.
     Joining,
 }
 
@@ -75,7 +77,7 @@ impl BootFailure {
         let (phase, reason) = match self {
             Self::Spawn(problem) => return problem.hint(),
             Self::Host(failure) => return failure.hint(),
-            // The test has ended the boot itself.
+            // No hint is needed, because the test itself ended the boot.
             Self::Down { by_kill: true, .. } | Self::Down { reason: Reason::ScopeEnded, .. } => return None,
             Self::Down { phase, reason, .. } => (phase, reason),
         };
@@ -92,7 +94,7 @@ impl BootFailure {
                 `ready`; start any other program with `program`, not `exec`"
             }
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
-                "its main must call `started()` on the value that `enter_booting()` returned"
+                "the program's main must call `started()` on the value that `enter_booting()` returned"
             }
             (BootPhase::Joining, Reason::Exited(1)) => {
                 "Erlang exits without a message if it needs more than 5s to connect to its origin; if the machine is \

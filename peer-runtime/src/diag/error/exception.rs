@@ -1,4 +1,4 @@
-//! An exception of Erlang, as the origin sees it.
+//! An Erlang exception, as the origin sees it.
 
 use std::fmt;
 
@@ -6,23 +6,23 @@ use serde::de::DeserializeOwned;
 
 use crate::term::{InvalidTerm, Term};
 
-/// The class of an exception of Erlang.
+/// The class of an Erlang exception.
 ///
 /// ```
 /// assert_eq!(peer::erlang::Class::Throw.to_string(), "throw");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// A problem: `error(badarg)`, and what Elixir raises.
+    /// A runtime error, such as `error(badarg)` or an exception raised in Elixir.
     Error,
-    /// The end of the process: `exit(normal)`.
+    /// A process exit, such as `exit(normal)`.
     Exit,
-    /// A value for a caller: `throw(not_found)`.
+    /// A value thrown to a caller, such as `throw(not_found)`.
     Throw,
 }
 
 impl Class {
-    /// The class with this name. What has another one is an error, as in OTP.
+    /// Returns the class with this name. Any unknown name maps to `Error`, as in OTP.
     pub(crate) fn of(name: &str) -> Self {
         match name {
             "exit" => Self::Exit,
@@ -46,7 +46,7 @@ impl fmt::Display for Class {
     }
 }
 
-/// An exception that a function of Erlang raised. [`Error::exception`](crate::Error::exception) returns it.
+/// An exception that an Erlang function raised. [`Error::exception`](crate::Error::exception) returns it.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Class, Erlang};
@@ -64,20 +64,20 @@ pub struct Exception {
     pub(crate) class: Class,
     pub(crate) reason: Term,
     pub(crate) stack: Term,
-    /// What the node itself prints for it.
+    /// The exception as the Erlang node itself formats it.
     pub(crate) text: Option<String>,
 }
 
 impl Exception {
-    /// Whether it is an error, an exit or a throw.
+    /// Returns the class of the exception: error, exit or throw.
     pub fn class(&self) -> Class {
         self.class
     }
 
-    /// The reason, or what was thrown.
+    /// Decodes the reason of the exception, or the thrown value, as a `T`.
     ///
     /// # Errors
-    /// The reason is not a `T`.
+    /// Fails if the reason cannot be decoded as a `T`.
     pub fn reason<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
         self.reason.get()
     }
@@ -87,7 +87,7 @@ impl Exception {
         &self.stack
     }
 
-    /// Whether it is an error with this atom as its reason.
+    /// Whether this exception has the class `error`, and the atom `reason` as its reason.
     pub(crate) fn is_error(&self, reason: &str) -> bool {
         self.class == Class::Error && matches!(&self.reason, Term::Atom(atom) if atom == reason)
     }

@@ -11,12 +11,13 @@ use crate::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostFailure {
-    /// The host with back quotes, as `PEER_PLACEMENT` names it, and whether it does.
+    /// The host name for messages: in backquotes and in the syntax of `PEER_PLACEMENT`, with a remark if that variable
+    /// chose the host.
     pub(crate) host: String,
-    /// The program that connects to it, such as `ssh`.
+    /// The program that connects to the host, such as `ssh`.
     pub(crate) launcher: String,
     pub(crate) problem: HostProblem,
-    /// The last words of the launcher.
+    /// The last output of the launcher.
     pub(crate) said: String,
 }
 
@@ -32,7 +33,7 @@ pub(crate) enum HostProblem {
     },
     Ended(Reason),
     TimedOut(Duration),
-    /// Files of this machine could not be copied there.
+    /// Local files could not be copied to the host.
     Copy {
         kind: io::ErrorKind,
         error: String,
@@ -41,20 +42,20 @@ pub(crate) enum HostProblem {
     Other(String),
 }
 
-/// Texts that launchers print, what to do then, and whether the same start may work a moment later.
+/// A known launcher error: the messages that identify it, a hint for the user, and whether a retry may succeed.
 type Known = (&'static [&'static str], &'static str, bool);
 
-/// What `ssh` prints if a server drops a new connection, as it does beyond `MaxStartups`.
+/// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups` is exceeded.
 const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
 const REFUSED: &[&str] = &["Connection refused"];
 
-/// The first one with a text that was printed counts.
+/// The known launcher errors. The first entry whose message appears in the launcher's output is used.
 const SAID: &[Known] = &[
-    // The host's loader and shell.
+    // Errors from the host's loader and shell.
     (&["No space left on device"], "the host's disk is full", false),
     (
         &["/node: Permission denied", "mkdir: ", "another user owns"],
-        "set XDG_CACHE_HOME there to a directory in which this user may write and execute files",
+        "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute files",
         false,
     ),
     (&["peer: cannot create `"], "set TMPDIR there to a directory in which this user may write", false),
@@ -134,16 +135,16 @@ const SAID: &[Known] = &[
 
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
-        // What Docker printed before a complete pull explains nothing.
+        // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
         let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
-        // A launcher that still runs has met no final error.
+        // After a time-out the launcher was still running, so only transient errors can apply.
         let fits = |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
         SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
     }
 
-    /// How often to connect again before this failure is reported.
+    /// How many times to retry the connection before this failure is reported.
     pub(crate) fn retries(&self) -> u32 {
-        // A proxy command that is missing closes the connection, too.
+        // A missing ssh proxy command also closes the connection, but retrying would not help.
         if self.launcher != "ssh" || self.said.contains("not found") {
             return 0;
         }
@@ -175,7 +176,7 @@ impl HostFailure {
         match (&self.problem, self.known()) {
             (HostProblem::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
                 Some(match cargo::build_command(Path::new(program)) {
-                    Some(command) => format!("build it here first: `{command}`"),
+                    Some(command) => format!("build the program on this machine first: `{command}`"),
                     None => format!(
                         "install `{program}` there; for a program of this package, write \
                         `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies it"

@@ -12,7 +12,7 @@ use crate::util::cargo;
 
 const FEWER: &str = "run fewer nodes at once (`PEER_JOBS=N`)";
 
-/// The kernel reads no more of a `#!` line.
+/// The maximum number of bytes that the kernel reads from a `#!` line.
 const FIRST_LINE: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -39,7 +39,7 @@ impl SpawnProblem {
 
     pub(super) fn hint(&self) -> Option<String> {
         let Self::Execute { option, program, kind, errno, .. } = self else { return shortage(Errno::MFILE) };
-        // An error without a number comes from a step before the execution.
+        // An error without an errno comes from a step before the program is executed.
         let hint = match (*errno, kind) {
             (Some(Errno::NOENT), _) => return Some(not_found(option, program)),
             (Some(Errno::ACCESS), _) => return not_permitted(program),
@@ -64,10 +64,10 @@ impl SpawnProblem {
     }
 }
 
-/// The hint, if the error means that the machine or the process has no room.
+/// Returns a hint if `errno` means that the machine or the process has run out of a resource.
 pub(crate) fn shortage(errno: Errno) -> Option<String> {
     let remedy = match errno {
-        // The second error: too many descriptors are on their way to the keeper.
+        // `ETOOMANYREFS` means that too many descriptors are in flight to the keeper.
         Errno::MFILE | Errno::TOOMANYREFS => "raise the limit on open files (`ulimit -n`)",
         Errno::NFILE => "raise the machine's limit on open files",
         Errno::AGAIN => "raise the limit on processes (`ulimit -u`, or that of the container)",
@@ -88,7 +88,7 @@ fn no_keeper() -> Option<String> {
     Some(hint.to_owned())
 }
 
-/// The file that a path names, or that the origin finds for a name in its `PATH`.
+/// Finds the file for `program`, which is either a path or a name to look up in the origin's `PATH`.
 fn file_of(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Path::new(program).exists().then(|| program.into());

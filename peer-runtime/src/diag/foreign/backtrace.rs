@@ -2,7 +2,7 @@
 
 use crate::diag::stack_frame::StackFrame;
 
-/// Replaces a backtrace that has no names.
+/// The text that is shown instead of a backtrace without function names.
 const NO_SYMBOLS: &str = "   the executable has no symbols, so its frames have no names";
 
 /// Reads the text of a backtrace: lines such as `  3: kv::sum` and `     at ./src/kv.rs:2:3`.
@@ -22,14 +22,15 @@ pub(crate) fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     frames
 }
 
-/// The source location of the user's innermost frame in the text of a backtrace, outside of any panic hook.
+/// The source location of the innermost user frame in a printed backtrace, ignoring the frames of any panic hook.
 pub(crate) fn users_location(backtrace: &str, root: &str) -> Option<String> {
     let frames = parse(backtrace, root);
     let hook = frames.iter().position(|frame| frame.function.contains("rust_begin_unwind")).unwrap_or(0);
     frames.into_iter().skip(hook).find(StackFrame::is_of_user)?.location
 }
 
-/// The `whole` backtrace, or only the frames between the panic machinery and the call machinery of this crate.
+/// Returns the complete backtrace if `whole` is set. Otherwise returns only the frames between the panic machinery and
+/// this crate's call machinery.
 pub(crate) fn text(backtrace: &str, whole: bool) -> String {
     let mut frames: Vec<Vec<&str>> = Vec::new();
     for line in backtrace.lines() {
@@ -43,14 +44,14 @@ pub(crate) fn text(backtrace: &str, whole: bool) -> String {
     let of_panic = |name: &str| {
         machinery.iter().any(|part| name.contains(part)) && !name.contains("catch_unwind") && !name.contains("do_call")
     };
-    // Every panic has frames of this machinery. If none is found, the frames have no names.
+    // Every panic has frames of the panic machinery. If none is found, the backtrace has no function names.
     let Some(last) = frames.iter().rposition(|frame| of_panic(frame[0])) else { return NO_SYMBOLS.to_owned() };
     if whole {
         return backtrace.trim_end().to_owned();
     }
     let ends = ["peer_runtime::", "__rust_begin_short_backtrace", "tokio::runtime::task::"];
     let after = &frames[last + 1..];
-    // A panic such as that of `unwrap` begins with frames of the standard library.
+    // Skip the leading library frames, such as those of a panic in `unwrap`.
     let first = after.iter().position(|frame| !is_library(frame[0])).unwrap_or_default();
     let own = after[first..].iter().take_while(|frame| !ends.iter().any(|end| frame[0].contains(end)));
     let left_out = ["core::ops::function", "<unknown>"];

@@ -1,8 +1,8 @@
-//! Recognises what the error of a test says about its servers. Each client library has its own words.
+//! Recognises what a test's error message says about the servers. Each client library uses its own wording.
 
 use crate::util::truncate;
 
-/// How clients say that they gave up. A socket's time-out is `EAGAIN`.
+/// The phrases with which clients report a time-out. A socket time-out appears as `EAGAIN`.
 const TIMEOUTS: [&str; 15] = [
     "timed out",
     "timedout",
@@ -24,7 +24,7 @@ const TIMEOUTS: [&str; 15] = [
 /// Errors that follow from an earlier panic in the same process.
 const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
 
-/// How clients say that their server has gone.
+/// The phrases with which clients report that they have no connection to the server.
 const LOST_CONNECTION: [&str; 11] = [
     "connection",
     "to connect",
@@ -44,7 +44,7 @@ pub(crate) fn is_lost_connection(text: &str) -> bool {
     LOST_CONNECTION.iter().any(|words| text.contains(words))
 }
 
-/// Whether such an error follows from an earlier panic.
+/// Whether the error in `text` is a consequence of an earlier panic.
 pub(crate) fn is_consequence(text: &str) -> bool {
     CONSEQUENCES.iter().any(|error| text.contains(error))
 }
@@ -53,14 +53,15 @@ pub(crate) fn is_poisoned_lock(text: &str) -> bool {
     text.contains("PoisonError")
 }
 
-/// Whether the text has this name or location, and not only a longer one.
+/// Whether `text` contains `name`, a name or a source location, other than as the prefix of a longer one.
 pub(crate) fn mentions(text: &str, name: &str) -> bool {
     text.match_indices(name).any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
 }
 
 pub(crate) fn mentions_timeout(text: &str) -> bool {
     let text = truncate::text(text).to_lowercase();
-    // Neither compared values count, except errors, nor names such as `election_timeout`.
+    // Ignore the values that a failed assertion prints, unless they are errors. Also ignore identifiers such as
+    // `election_timeout`.
     let is_value = |line: &&str| {
         ["left: ", "right: "].iter().any(|side| line.trim_start().starts_with(side)) && !line.contains("err(")
     };

@@ -1,25 +1,26 @@
 //! Recognises the user's own error value in the text of a failure.
 //!
-//! The type of such an error need implement neither `Debug` nor `Display`, so the origin cannot format it. It takes the
-//! names of the variants and the strings from the serialized value, and looks for those.
+//! The error type may implement neither `Debug` nor `Display`, so the origin cannot format it. Instead, the origin
+//! extracts the variant names and the strings from the serialized value, and searches the text for them.
 
 use std::fmt;
 
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// How deep a value is read.
+/// The maximum nesting depth to which a value is read.
 const DEPTH: usize = 16;
-/// A string of several words and this many bytes identifies an error by itself.
+/// The minimum length, in bytes, at which a string of several words identifies an error by itself.
 const SENTENCE: usize = 12;
-/// Fewer bytes in all identify nothing.
+/// The minimum total length of all parts, in bytes. Anything shorter cannot identify an error.
 const SHORTEST: usize = 4;
 
-/// The names of the variants and the strings in an error value, in their order.
+/// The variant names and the strings in an error value, in order of appearance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErrorValue(Vec<String>);
 
 impl ErrorValue {
-    /// Reads a `Result` in MessagePack. `None` unless it is an `Err` with a name or a string.
+    /// Reads a MessagePack-encoded `Result`. Returns `None` unless it is an `Err` that contains a variant name or a
+    /// string.
     pub(crate) fn of_result(mut bytes: &[u8]) -> Option<Self> {
         let mut parts = Vec::new();
         Parts { found: &mut parts, depth: 0 }.deserialize(&mut rmp_serde::Deserializer::new(&mut bytes)).ok()?;
@@ -27,12 +28,12 @@ impl ErrorValue {
         (variant == "Err" && !parts.is_empty()).then(|| Self(parts.to_vec()))
     }
 
-    /// An error of which the message is known.
+    /// Creates the value from a known error message, with one part for each non-empty line.
     pub(crate) fn of_message(message: &str) -> Self {
         Self(message.lines().map(|line| line.trim().to_owned()).filter(|line| !line.is_empty()).collect())
     }
 
-    /// Whether `failure` shows this error, as `Debug` does or as a typical `Display` does.
+    /// Whether the text `failure` contains this error, formatted by `Debug` or by a typical `Display` implementation.
     pub(crate) fn is_in(&self, failure: &str) -> bool {
         let lower = failure.to_lowercase();
         let unescaped = failure.replace("\\n", "\n").replace("\\t", "\t").replace("\\\"", "\"").replace("\\\\", "\\");
@@ -123,7 +124,7 @@ impl<'de> Visitor<'de> for Parts<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<(), A::Error> {
         let mut key = Vec::new();
         while entries.next_key_seed(Parts { found: &mut key, depth: self.depth + 1 })?.is_some() {
-            // A variant is a map from its name to its content.
+            // An enum variant is encoded as a map from its name to its content, so keep the capitalised keys.
             self.found.extend(key.drain(..).filter(|name| name.starts_with(char::is_uppercase)));
             entries.next_value_seed(self.inner())?;
         }

@@ -1,6 +1,6 @@
 //! Reads the fields of a structured log line, in JSON or logfmt.
 
-/// The first value in `name=value`, `name="value"` or `"name":"value"`.
+/// The value of the first field called `name`, written as `name=value`, `name="value"` or `"name":"value"`.
 pub(super) fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     let value = line.match_indices(name).find_map(|(at, _)| {
         let (before, after) = (&line[..at], &line[at + name.len()..]);

@@ -1,4 +1,4 @@
-//! Finds the lines in the last output of a process that explain its end.
+//! Finds the lines in the last output of a process that explain its exit.
 
 use std::fmt;
 
@@ -7,16 +7,16 @@ use crate::diag::location::Location;
 use crate::diag::reason::Reason;
 use crate::util::truncate;
 
-/// The longest line that explains an exit, in bytes.
+/// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const LONGEST: usize = 300;
 
 /// The messages of the standard library for a panic that aborts the process.
 pub(crate) const ABORTING: [&str; 2] = [IN_CLEANUP, "panic in a function that cannot unwind"];
 
-/// The one of those that follows a panic during another panic.
+/// The standard library's abort message for a panic during another panic.
 pub(crate) const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
-/// What the standard libraries of Rust, C and C++ print before they abort a process.
+/// The messages that the standard libraries of Rust, C and C++ print before they abort a process.
 const ABORTS: [&str; 6] = [
     "has overflowed its stack",
     "memory allocation of ",
@@ -31,7 +31,7 @@ const PANICKING: &str = "core/src/panicking.rs";
 /// The exit status of a program whose main panicked.
 const PANICKED: Reason = Reason::Exited(101);
 
-/// The part of the output of a process that explains its end.
+/// The part of a process's output that explains its exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LastWords {
     Panic {
@@ -43,7 +43,7 @@ pub(crate) enum LastWords {
 }
 
 impl LastWords {
-    /// Finds them in the trimmed `lines` of a process that went down for `reason`.
+    /// Finds the explanation in `lines`, the trimmed output lines of a process that went down for `reason`.
     pub(crate) fn find(lines: &[&str], reason: &Reason) -> Option<Self> {
         if !matches!(reason, Reason::Exited(1..) | &ABORTED) {
             return None;
@@ -55,7 +55,7 @@ impl LastWords {
             return Some(Self::Line(lines[at].to_owned()));
         }
         if matches!(reason, &ABORTED | &PANICKED)
-            // The standard library's own panic only says that a panic cannot unwind.
+            // Skip the standard library's own follow-up panic, which says only that the original panic cannot unwind.
             && let Some(at) = last(&|line| printed_location(line).is_some_and(|place| !place.contains(PANICKING)))
         {
             let location = Location::parse(printed_location(lines[at])?)?;
@@ -64,7 +64,8 @@ impl LastWords {
         }
         let mut words = last(&|line| !line.is_empty())?;
         if lines[words].contains("--help") {
-            // After a wrong option, many programs end with this hint.
+            // After an invalid option, many programs print a hint about `--help` last. The actual error comes before
+            // it.
             let is_error = |line: &&str| line.starts_with("error");
             let is_text = |line: &&str| !line.is_empty();
             let before = &lines[..words];
@@ -74,7 +75,7 @@ impl LastWords {
     }
 }
 
-/// Formats them in one line.
+/// Formats the explanation as one line.
 impl fmt::Display for LastWords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -84,7 +85,8 @@ impl fmt::Display for LastWords {
     }
 }
 
-/// Whether the last panic in `output` aborts the process, but has not done so yet: its backtrace takes up to a second.
+/// Whether the last panic in `output` will abort the process, but has not done so yet. Printing its backtrace can delay
+/// the abort by up to a second.
 pub(crate) fn is_about_to_abort(output: &str) -> bool {
     let rest = output.rsplit_once("panicked at ").and_then(|(_, panic)| Some(panic.split_once('\n')?.1));
     rest.is_some_and(|rest| ABORTING.iter().any(|it| rest.starts_with(it)) && !rest.contains("aborting."))

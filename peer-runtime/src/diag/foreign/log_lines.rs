@@ -1,6 +1,7 @@
 //! Recognises the lines in which a server reports an error.
 //!
-//! The level of a line decides. Only a line without a level is judged by its words.
+//! If a line has a log level, the level decides whether it is an error. Only a line without a level is judged by its
+//! wording.
 
 mod formats;
 #[cfg(test)]
@@ -13,7 +14,7 @@ use self::formats::{Entry, Level};
 use super::logged_panic::logged;
 use crate::util::truncate;
 
-/// How many bytes of a line are read.
+/// The maximum number of bytes that are examined in each line.
 const READ: usize = 4 << 10;
 
 /// Whether a line of output reports an error.
@@ -23,7 +24,8 @@ pub(crate) fn is_error(line: &str) -> bool {
 
 /// The message of a line that reports an error, without its colours, its time and its level.
 ///
-/// `None` also for the first line of a traceback, whose last line has the message, and for a Rust panic.
+/// Also returns `None` for a Rust panic, and for the first line of a traceback, since a traceback has its message in
+/// its last line.
 pub(crate) fn error_message(line: &str) -> Option<String> {
     let line = plain(line);
     let entry = Some(Entry::of(&line)).filter(reports_error)?;
@@ -35,7 +37,8 @@ pub(crate) fn error_message(line: &str) -> Option<String> {
     })
 }
 
-/// A key that is equal for messages that differ only in words with a digit: times, addresses, ports and ids.
+/// A key for grouping similar messages. It omits all words that contain a digit, such as times, addresses, ports and
+/// ids.
 pub(crate) fn pattern(message: &str) -> String {
     let words = message.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
     words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>().join(" ")

@@ -2,7 +2,8 @@
 
 use super::fields::{field, quoted};
 
-/// The location and the message of the panic in a line without colors. `next` are the lines after it.
+/// Extracts the source location and the message of a panic from `line`, which must have no colour codes. `next` holds
+/// the following lines.
 pub(crate) fn logged<'a>(line: &'a str, next: &[&'a str]) -> Option<(String, &'a str)> {
     if let Some(file) = field(line, "panic.file") {
         let message = field(line, "message").or_else(|| line.split(" panic.file").next());
@@ -17,7 +18,7 @@ pub(crate) fn logged<'a>(line: &'a str, next: &[&'a str]) -> Option<(String, &'a
     }
     let (before, at, after) = location(line.split_once("panicked at ")?.1)?;
     let message = match after.strip_prefix(":\\n") {
-        // In JSON, or in a field's `Debug` text.
+        // The newline is escaped, so the message is inside a JSON string or a field's `Debug` text.
         Some(rest) => quoted(rest),
         None if !before.is_empty() => before.strip_prefix('\'')?.rsplit_once('\'')?.0,
         None if after == ":" => next.first().copied().unwrap_or_default(),

@@ -1,8 +1,9 @@
-//! Finds source locations in text: in messages, backtraces, and the answers of nodes that run another release, or Erlang.
+//! Finds source locations in text: in messages, in backtraces, and in replies from nodes that run another release or
+//! Erlang.
 
 use crate::diag::location::Location;
 
-/// The location in ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+/// Extracts the source location from a text such as ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub(crate) fn location(place: &str) -> Option<Location> {
     Location::parse(place.strip_prefix("at ")?.split_whitespace().next()?)
 }

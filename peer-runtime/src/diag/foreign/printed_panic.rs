@@ -1,6 +1,6 @@
 //! Recognises a panic that the standard panic hook has printed.
 
-/// The location in the first line that the standard library, or a node, prints for a panic.
+/// Extracts the source location from the first line of a panic message, as the standard library or a node prints it.
 pub(crate) fn printed_location(line: &str) -> Option<&str> {
     let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
     let location = location.strip_suffix(':')?;
@@ -9,7 +9,8 @@ pub(crate) fn printed_location(line: &str) -> Option<&str> {
     (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some()).then_some(location)
 }
 
-/// The lines of a node's output behind its panic at `location`: the message, and perhaps a backtrace.
+/// The lines of a node's output that follow the first line of its panic at `location`: the message, and perhaps a
+/// backtrace.
 pub(crate) fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
     const MOST: usize = 200;
     let behind = output.skip_while(|line| !line.contains(location)).skip(1);

@@ -1,4 +1,4 @@
-//! Reads the source code of a server for what its debug information does not say.
+//! Scans a server's source code for facts that its debug information does not contain.
 
 use std::ops::RangeInclusive;
 
@@ -6,13 +6,13 @@ use std::ops::RangeInclusive;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Use {
     Kept,
-    /// A method of it is called, which may take `self`.
+    /// A method is called on the variable, and may consume it by taking `self`.
     Called,
-    /// It may be dropped, or handed to other code.
+    /// The variable may be dropped, or passed to other code.
     Moved,
 }
 
-/// What these lines do with the variable `name`. They count from 1.
+/// How the given `lines` of `source` use the variable `name`. Line numbers start at 1.
 pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Use {
     let code = code(source, &lines).collect::<Vec<_>>().join("\n");
     let closure = ["move |", "move {"].iter().filter_map(|start| code.find(start)).min();
@@ -34,11 +34,12 @@ pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Us
     uses.max().unwrap_or(Use::Kept)
 }
 
-/// Whether these lines of a function hand the variable `name` to other code. They begin with its signature, or its `async`.
+/// Whether these lines of a function move the variable `name` to other code. The range must start at the function's
+/// signature, or at the `async` of a block.
 pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
     let code = code(source, &lines).collect::<Vec<_>>().join("\n");
     let body = code.split_once('{').map_or("", |(_, body)| body);
-    // The left side of a `let` declares it.
+    // Skip the left side of a `let`, which declares a variable and does not use it.
     let used = body.lines().map(|line| match line.split_once('=') {
         Some((left, right)) if left.split_whitespace().any(|word| word == "let") => right,
         _ => line,
@@ -46,8 +47,9 @@ pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> 
     use_of(&used.collect::<Vec<_>>().join("\n"), name, 1..=u64::MAX) == Use::Moved
 }
 
-/// Whether the variable `name` is dropped on every way to the statement in the last of these lines: a statement drops it in a
-/// block around that one, and nothing in between names it. The indentation shows the blocks.
+/// Whether the variable `name` is dropped on every path to the statement in the last of these lines. That is the case
+/// if an enclosing block calls `drop` on the variable, and no statement in between mentions it. Blocks are inferred
+/// from the indentation.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
     let code: Vec<&str> = code(source, &lines).map(str::trim_end).filter(|line| !line.is_empty()).collect();
     let (statement, mut outermost, mut is_last_statement) = (format!("drop({name});"), usize::MAX, true);
@@ -58,7 +60,7 @@ pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -
         if text.rsplit("::").next() == Some(&statement) && line.len() - text.len() == outermost {
             return true;
         }
-        // The last statement may assign it again, but has not finished.
+        // Ignore the last statement: it may assign the variable again, but it has not finished yet.
         if !is_last_statement && text.split(|c| !is_word(c)).any(|word| word == name) {
             return false;
         }
@@ -66,7 +68,7 @@ pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -
     false
 }
 
-/// These lines, without their comments.
+/// The given `lines` of `source`, with comments removed.
 fn code<'a>(source: &'a str, lines: &RangeInclusive<u64>) -> impl Iterator<Item = &'a str> {
     let wanted = (1..).zip(source.lines()).filter(|(number, _)| lines.contains(number));
     wanted.filter_map(|(_, line)| line.split("//").next())

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::diag::foreign::backtrace::{parse, text};
 use crate::diag::stack_frame::StackFrame;
 
-/// The frames of a panic. Capturing them takes microseconds. Their names are resolved when the text is read: the first
-/// time in a process, this takes up to a second and blocks every other capture.
+/// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only when the text is
+/// read. The first resolution in a process takes up to a second, and blocks all other captures.
 #[derive(Clone, Debug)]
 pub(crate) struct Frames(Arc<Backtrace>);
 
@@ -27,7 +27,7 @@ impl Frames {
         is_caught(&parse(&self.0.to_string(), ""))
     }
 
-    /// The frames that `RUST_BACKTRACE` requests; `None` if it requests none.
+    /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does not request one.
     pub(crate) fn asked(&self) -> Option<String> {
         asked().map(|asked| text(&self.0.to_string(), asked == "full"))
     }

@@ -17,7 +17,8 @@ use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
 use crate::util::timeouts::BACKTRACE;
 
-/// How many records are kept. Calls in progress need them, and origins that may still request the backtrace.
+/// The maximum number of panic records to keep. Records are needed by calls in progress, and by an origin that may
+/// still request a backtrace.
 const REMEMBERED: usize = 256;
 
 pub(super) const UNKNOWN: &str = "unknown place";
@@ -25,7 +26,7 @@ pub(super) const UNKNOWN: &str = "unknown place";
 /// A panic as the hook saw it.
 #[derive(Clone)]
 pub(crate) struct Record {
-    /// Counted from 1.
+    /// The sequence number of the panic in this process, starting at 1.
     pub(super) number: u64,
     pub(super) at: SystemTime,
     thread: ThreadId,
@@ -62,12 +63,13 @@ pub(crate) fn when_and_where(message: &str) -> Option<(SystemTime, String)> {
     catch(message).map(|record| (record.at, record.location))
 }
 
-/// The place and the message of the last panic.
+/// Describes the most recent panic, with its source location and its message.
 pub(crate) fn last() -> Option<String> {
     RECORDS.lock().back().map(|record| format!("panicked at {}: {}", record.location, record.message))
 }
 
-/// The backtrace of the panic with this number; empty if newer panics have replaced its record. For [`LIST`], all records.
+/// The backtrace of the panic with this number, or an empty string if newer panics have evicted its record. If `number`
+/// is [`LIST`], returns a list of all recorded panics instead.
 pub(crate) fn backtrace(number: u64) -> String {
     if number == LIST {
         return RECORDS.lock().iter().map(|it| Listed::line(it.number, it.at, &it.location, &it.message)).collect();
@@ -76,7 +78,7 @@ pub(crate) fn backtrace(number: u64) -> String {
     frames.map(|frames| frames.own()).unwrap_or_default()
 }
 
-/// Whether the program has caught the last panic at this place, and runs on.
+/// Whether the program itself caught the most recent panic at `location`, and continued to run.
 pub(crate) fn is_caught(location: &str) -> bool {
     let frames = RECORDS.lock().iter().rfind(|record| record.location == location).map(|record| record.frames.clone());
     frames.is_some_and(|frames| frames.is_caught())
@@ -87,7 +89,8 @@ pub(crate) fn is_caught(location: &str) -> bool {
 pub(crate) enum PanicOutput {
     /// On standard error, with the frames that `RUST_BACKTRACE` requests.
     Print,
-    /// Nowhere if this function keeps the panic and returns true. Otherwise the default hook prints it.
+    /// Passes the panic to this function. If the function keeps the panic and returns true, nothing is printed.
+    /// Otherwise the default hook prints the panic.
     Capture(fn(&Record) -> bool),
 }
 
@@ -97,12 +100,12 @@ pub(crate) fn record_panics(output: PanicOutput) {
     RECORDING.call_once(|| RecordingHook::install(output));
 }
 
-/// The recording hook, which wraps the previous one. If the program sets another hook, this one is dropped, and
-/// installs itself again around the new one.
+/// The panic hook that records panics, and wraps the previous hook. If the program sets another hook, this hook is
+/// dropped, and its `Drop` installs it again around the new hook.
 struct RecordingHook {
     output: PanicOutput,
     previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
-    /// Whether the previous hook is that of the standard library.
+    /// Whether the previous hook is the standard library's default hook.
     is_default: bool,
 }
 
@@ -116,7 +119,7 @@ impl RecordingHook {
     }
 
     fn panicked(&self, info: &PanicHookInfo<'_>) {
-        // Before the capture, which may have to wait, and before anything unwinds.
+        // Notify the failure observer first: capturing the backtrace may block, and nothing has unwound yet.
         failure::met();
         let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, SystemTime::now());
         let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
@@ -124,11 +127,12 @@ impl RecordingHook {
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
         let has_backtrace = is_printed && frames::asked().is_some();
         if has_backtrace {
-            // Before the first line is printed: its reader may end this process, which then waits for the backtrace.
+            // Count the pending backtrace before printing the first line. Whoever reads that line may end this process,
+            // and the exit must then wait for the backtrace.
             *PRINTING.lock() += 1;
         }
         if is_printed {
-            // Before the capture, which may have to wait.
+            // Print the message first, because capturing the backtrace may block.
             let thread = thread::current();
             print(&format!("thread '{}' panicked at {location}:\n{message}\n", thread.name().unwrap_or("<unnamed>")));
         }
@@ -153,7 +157,7 @@ impl RecordingHook {
 impl Drop for RecordingHook {
     fn drop(&mut self) {
         let output = self.output;
-        // A thread that is panicking cannot change the hook.
+        // Install from a new thread, because a panicking thread cannot change the hook.
         if let Ok(installing) = thread::Builder::new().spawn(move || Self::install(output)) {
             // Fails if that thread panicked. Then no hook is installed.
             let _ = installing.join();
@@ -169,11 +173,12 @@ fn remember(record: Record) {
     records.push_back(record);
 }
 
-/// Prints the earlier panics of a thread that now aborts the process. No report will contain them.
+/// Prints the earlier uncaught panics of a thread that is about to abort the process, because no report will contain
+/// them.
 fn print_panics_before(last: &Record) {
     let of_thread = |panic: &&Record| panic.thread == last.thread && !panic.is_caught;
     let text = |panic: &Record| format!("panicked at {}:\n{}\n", panic.location, panic.message);
-    // Another thread may hold standard error and wait for the records.
+    // Release the records before printing: another thread may hold the standard error lock while it waits for them.
     let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
     print(&text);
 }
@@ -183,15 +188,15 @@ fn print(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// Begins the first line of a printed backtrace; the location of its panic and a colon follow.
+/// The prefix of the first line of a printed backtrace. The panic's source location and a colon follow it.
 pub(crate) const BACKTRACE_OF: &str = "backtrace of the panic at ";
 
 /// How many backtraces are being printed.
 static PRINTING: Mutex<usize> = Mutex::new(0);
 static PRINTED: Condvar = Condvar::new();
 
-/// Prints a backtrace that [`PRINTING`] counts. Uses a thread of its own, so that the panicking thread can continue,
-/// unless the process aborts.
+/// Prints a backtrace, and then decrements [`PRINTING`]. Unless the process is about to abort, a separate thread does
+/// the printing, so that the panicking thread can continue.
 fn print_backtrace(location: String, frames: Frames, aborts: bool) {
     let run = move || {
         print(&format!("{BACKTRACE_OF}{location}:\n{}\n", frames.asked().unwrap_or_default()));

@@ -1,13 +1,15 @@
-//! The list of its panics that a node gives to its origin. It is complete whatever the server's own hook prints.
+//! The list of panics that a node sends to its origin. The list is complete even if the server's own panic hook prints
+//! nothing.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::util::truncate;
 
-/// No panic has this number. The request for its backtrace returns the list, or nothing from an older node.
+/// A reserved panic number. A backtrace request for this number returns the list of all panics. An older node returns
+/// an empty reply.
 pub(crate) const LIST: u64 = 0;
 
-/// The longest message in the list, in bytes.
+/// The maximum length of a message in the list, in bytes.
 const LONGEST: usize = 300;
 
 /// A panic in the list.
@@ -28,12 +30,13 @@ impl<'a> Listed<'a> {
         format!("{number}\t{at}\t{now}\t{location}\t{message}\n")
     }
 
-    /// Reads a line of the list that was requested at `asked`.
+    /// Parses one line of the panic list. `asked` is the time at which the list was requested.
     pub(crate) fn parse(line: &'a str, asked: SystemTime) -> Option<Self> {
         let mut fields = line.splitn(5, '\t');
         let mut number = || fields.next()?.parse::<u64>().ok();
         let (number, at, written) = (number()?, Duration::from_micros(number()?), Duration::from_micros(number()?));
-        // The clock of another host may differ, but the line was written between the request and now.
+        // The clock of another host may differ from ours, so clamp the line's timestamp to the period between the
+        // request and now.
         let since = UNIX_EPOCH.checked_add(written)?.max(asked).elapsed().unwrap_or_default();
         Some(Self {
             number,

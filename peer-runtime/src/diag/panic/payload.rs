@@ -3,14 +3,15 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Calls `drops`, which drops a value after a panic. Ignores another panic of the value's destructor.
+/// Calls `drops`, a closure that drops a value after a panic. If the value's destructor panics too, that panic is
+/// ignored.
 pub(crate) fn quietly(drops: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(drops)) {
         std::mem::forget(payload);
     }
 }
 
-/// The payload that unwinds from a skipped test, with the reason.
+/// The panic payload with which a skipped test unwinds. It holds the reason for the skip.
 pub(crate) struct Skip(pub(crate) String);
 
 /// The text of a panic's payload.

@@ -35,14 +35,14 @@ pub(crate) const REMOTE_BACKTRACE: &str = "remote backtrace:";
 pub struct RemotePanic {
     message: String,
     location: String,
-    /// The number of its record in the node; `None` if no panic hook ran.
+    /// The number of the panic's record in the node, or `None` if no panic hook ran.
     number: Option<u64>,
-    /// Set by the origin.
+    /// The backtrace is not sent with the panic. The origin fills in this field.
     #[serde(skip)]
     backtrace: Option<Arc<RemoteBacktrace>>,
 }
 
-/// A backtrace that stays in its node until it is read.
+/// A backtrace that is fetched from its node when it is first read.
 pub(crate) type RemoteBacktrace = LazyLock<String, Box<dyn FnOnce() -> String + Send + UnwindSafe>>;
 
 impl RemotePanic {
@@ -51,26 +51,27 @@ impl RemotePanic {
         &self.message
     }
 
-    /// Where it happened: `file:line:column`, or `unknown place`.
+    /// The source location of the panic as `file:line:column`, or `unknown place`.
     pub fn location(&self) -> &str {
         &self.location
     }
 
     /// The remote backtrace as text, without the frames of this crate.
     ///
-    /// The first use fetches it from the node, which may take a second. [`Peer::stop`](crate::Peer::stop) and the end
-    /// of the scope fetch it before they end the node. It is empty if the node goes down in any other way before the
-    /// first use.
+    /// The first call fetches the backtrace from the node, which may take a second. [`Peer::stop`](crate::Peer::stop)
+    /// and the end of the scope fetch the backtrace before they stop the node. The text is empty if the node goes down
+    /// in any other way before the first call.
     pub fn backtrace(&self) -> &str {
         self.backtrace.as_deref().map_or("", |text| text.as_str())
     }
 
-    /// A panic whose node has sent the backtrace with it.
+    /// Creates a panic whose backtrace the node has already sent.
     pub(crate) fn with_backtrace(message: String, location: String, backtrace: String) -> Self {
         Self { message, location, number: None, backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))) }
     }
 
-    /// Makes the first read of the backtrace call `fetch`, with the number of the panic in its node.
+    /// Arranges for the first read of the backtrace to call `fetch`, which receives the panic's record number in the
+    /// node.
     pub(crate) fn fetch_with(
         &mut self,
         fetch: impl FnOnce(u64) -> String + Send + 'static,
@@ -101,12 +102,13 @@ impl fmt::Display for RemotePanic {
     }
 }
 
-/// The panic of a caught payload, with the location from the newest record of the same message.
+/// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest record with the same
+/// message.
 pub(crate) fn caught(payload: Box<dyn Any + Send>) -> RemotePanic {
     caught_at(payload).0
 }
 
-/// The panic of a caught payload, as [`caught`] returns it, and when it happened.
+/// Like [`caught`], but also returns the time of the panic.
 pub(crate) fn caught_at(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
     let message = message(&*payload);
     quietly(|| drop(payload));

@@ -1,4 +1,4 @@
-//! The arguments with which OTP starts a peer. They are those of `erl`, and among them are those of the program.
+//! Parses the command line with which OTP starts a peer. It mixes `erl` flags with the program's own arguments.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -10,17 +10,17 @@ use crate::distribution::flags::{Flag, is_flag};
 use crate::protocol::wire::message::Connect;
 use crate::term::{Pid, Term};
 
-/// What the arguments say.
+/// The parsed command line of a peer that OTP started.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Arguments {
     /// The flags of `erl`.
     pub(super) flags: Vec<Flag>,
     pub(super) connect: Connect,
-    /// The process of the origin, if distribution carries the control connection.
+    /// The pid of the origin's process, if the control connection runs over distribution.
     pub(super) control: Option<Pid>,
     /// The arguments of the program itself.
     pub(super) args: Vec<OsString>,
-    /// The positions of all others, which main does not see.
+    /// The positions of the arguments that are meant for `erl`. They are hidden from main.
     pub(super) consumed: Vec<usize>,
 }
 
@@ -47,7 +47,7 @@ const FIXED: [(&str, usize); 18] = [
 ];
 
 impl Arguments {
-    /// Reads the arguments of the process. Returns `None` if they are not those of a peer.
+    /// Parses the process arguments. Returns `None` if they do not start an OTP peer.
     pub(super) fn find(args: &[OsString]) -> Option<Self> {
         let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
         let user = (1..args.len()).rev().find(|at| text(*at) == Some("-user") && text(at + 1) == Some("peer"))?;
@@ -59,7 +59,7 @@ impl Arguments {
             let flag = text(at).unwrap_or_default();
             let values = match flag {
                 "-user" if at == user => 1,
-                // Behind the name of a node, the cookie is only for that one.
+                // `-setcookie` can also have two values: a node name, and a cookie that applies only to that node.
                 "-setcookie" if text(at + 1).is_some_and(|node| node.contains('@')) => {
                     words_from(at + 1).count().clamp(1, 2)
                 }
@@ -105,12 +105,13 @@ impl Arguments {
     }
 }
 
-/// The pid in a term that is encoded as base64.
+/// Decodes a pid from a base64-encoded Erlang term.
 fn pid(text: &str) -> Option<Pid> {
     Term::from_binary(&BASE64_STANDARD.decode(text).ok()?).ok()?.get().ok()
 }
 
-/// The addresses of an origin, separated by commas. Those without a meaning here, such as `fe80::`, are left out.
+/// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that are not valid IP
+/// addresses are skipped.
 fn addresses(list: &str, port: u16) -> Vec<SocketAddr> {
     let ips = list.split(',').filter_map(|ip| ip.parse::<IpAddr>().ok());
     ips.map(|ip| SocketAddr::new(ip, port)).collect()
@@ -141,7 +142,7 @@ mod tests {
         let lists =
             found("db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n").unwrap();
         assert_eq!(lists.args, ["x", "y", "z", "-name", "n"]);
-        // `term_to_binary(self())` of a node `a@b`.
+        // The value of `-origin` is `term_to_binary(self())` from a node `a@b`, in base64.
         let dist = found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c").unwrap();
         assert_eq!(dist.control.unwrap().to_string(), "<a@b.5.0>");
     }

@@ -1,4 +1,4 @@
-//! The functions of Erlang that OTP, Common Test and `erpc` call in every node, and a few that tests use.
+//! Emulates the Erlang functions that OTP, Common Test and `erpc` call in every node, and a few that tests use.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
@@ -15,11 +15,11 @@ use crate::term::{Atom, Charlist, Term, tag};
 use crate::util::mutex::Mutex;
 use crate::util::threads;
 
-/// The modules of these functions.
+/// The Erlang modules that contain the emulated functions.
 const MODULES: [&str; 10] =
     ["application", "code", "cover", "erlang", "init", "io", "net_adm", "net_kernel", "os", "sys"];
 
-/// The environments of applications: application, name and value.
+/// The application environment, as entries of application, parameter name and value.
 static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
 static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -44,7 +44,7 @@ fn text(term: &Term) -> Option<String> {
     term.get().ok()
 }
 
-/// Runs a function of Erlang itself. Returns `None` if this node does not have it.
+/// Runs an emulated Erlang function. Returns `None` if this node does not emulate `function`.
 pub(super) fn built_in(
     node: &'static NodeRuntime,
     function: &Function<'_>,
@@ -52,7 +52,7 @@ pub(super) fn built_in(
 ) -> Option<Result<Term, Raised>> {
     let Function::Named { module, name, .. } = function else { return None };
     if !MODULES.contains(module) {
-        return None; // Most calls: functions of Rust.
+        return None; // The common case: a call to a Rust function.
     }
     let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
     let badarg = || Err(refused(Refusal::BadArg, "", function, arguments));
@@ -123,7 +123,7 @@ pub(super) fn built_in(
             }
         }
         ("sys", "get_state", _) => atom("ok"),
-        // The origin formats, as for all nodes: the request names the function that does it.
+        // As for any Erlang node, the origin does the formatting: the I/O request names the formatting function.
         ("io", "format" | "fwrite", [format]) => return Some(Ok(print(node, format.clone(), Term::List(Vec::new())))),
         ("io", "format" | "fwrite", [format, Term::List(values)] | [_, format, Term::List(values)]) => {
             return Some(Ok(print(node, format.clone(), Term::List(values.clone()))));
@@ -136,21 +136,21 @@ fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
     node.erlang.as_ref()?.cluster.get()
 }
 
-/// Makes the node a part of a cluster after its start.
+/// Makes a running node join a cluster.
 fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
     let Some(erlang) = node.erlang.as_ref().filter(|erlang| erlang.cluster.get().is_none()) else {
-        return Err("it is distributed already".to_owned());
+        return Err("the node is already distributed".to_owned());
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
-    // Two calls at once would have used the same name, so one of them has failed.
+    // This cannot fail: two concurrent calls would have used the same name, so only one of them could have joined.
     let _ = erlang.cluster.set(joined);
     Ok(pid)
 }
 
 fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
     let Some(erlang) = &node.erlang else { return atom("ok") };
-    // What the node has printed itself comes first.
+    // Send the node's pending output first, to keep the order.
     erlang.console.print(&node.out);
     let request =
         vec![atom("put_chars"), atom("unicode"), atom("io_lib"), atom("format"), Term::List(vec![format, values])];
@@ -160,7 +160,8 @@ fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
     Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
 }
 
-/// Ends the node: at once, or after its stop hooks, while the caller gets its answer.
+/// Ends the node, either at once or after its stop hooks. The hooks run on another thread, so that the caller still
+/// gets its reply.
 fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
     if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
         halt::halt(status);
@@ -171,7 +172,8 @@ fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
 /// A module, a function and encoded arguments.
 type Applied = (String, String, Vec<u8>);
 
-/// What `erlang:apply` is to call. The error is a function that only Erlang runs.
+/// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a `badfun` exception for a
+/// fun that only Erlang can run.
 pub(super) fn applied(function: &Function<'_>, arguments: &[u8]) -> Option<Result<Applied, Raised>> {
     let Function::Named { module: "erlang", name: "apply", .. } = function else { return None };
     let Ok(Term::List(args)) = Term::decode(arguments) else { return None };
@@ -191,7 +193,8 @@ pub(super) fn applied(function: &Function<'_>, arguments: &[u8]) -> Option<Resul
     Some(Ok((module, name, arguments)))
 }
 
-/// The module and the name of `fun M:F/A`. Other functions have code that only Erlang runs.
+/// The module and the name of an external fun, `fun M:F/A`. Returns `None` for other funs, whose code only Erlang can
+/// run.
 fn exported(fun: &[u8]) -> Option<(String, String)> {
     let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
     Some((reader.atom().ok()?.into_owned(), reader.atom().ok()?.into_owned()))

@@ -1,4 +1,4 @@
-//! Runs functions for callers of Erlang, which receive a term or an exception.
+//! Runs functions for Erlang callers, which receive a term or an exception.
 
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -20,7 +20,7 @@ use crate::term::reader::Reader;
 use crate::util::buffers;
 use crate::util::mutex::Mutex;
 
-/// More than a message has around the result, in bytes.
+/// An upper bound on the number of bytes that a reply message adds to the result.
 const MARGIN: usize = 64;
 
 /// The encoded result of a function, or its exception.
@@ -35,14 +35,14 @@ pub(in crate::node) fn run(
 ) -> bool {
     call(Some(node), function, arguments, move |outcome| {
         if let Some(erlang) = &node.erlang {
-            // What the function has printed comes before its result.
+            // Send the function's output before its result.
             erlang.console.print(&node.out);
         }
         let Some(seq) = seq else { return };
         let length = outcome.as_ref().map_or_else(|(_, exception)| exception.len(), Vec::len);
         match outcome {
             _ if length + MARGIN > node.limit() => {
-                let text = "its result, or its exception, exceeds the limit";
+                let text = "its result or exception exceeds the message size limit";
                 node.queue(&ToOrigin::Refused { seq, refusal: Refusal::TooLarge, text }, &[]);
             }
             Ok(result) => {
@@ -55,14 +55,14 @@ pub(in crate::node) fn run(
     node.out.hold(|_| {})
 }
 
-/// The functions of this executable, for other nodes of an Erlang cluster.
+/// Serves the remote functions of this executable to other nodes in an Erlang cluster.
 pub(super) struct Served;
 
 impl Functions for Served {
     fn run(&self, invocation: Invocation, done: Done) {
-        // Without a runtime, the caller learns that the call was killed.
+        // If the runtime cannot start, return without a reply. The caller then sees the call as killed.
         let Ok(runtime) = async_runtime::get() else { return };
-        // For the places of panics. Does nothing in a node and in a test.
+        // Install the hook that records the source locations of panics. In a node or a test, it is already installed.
         panic::record_panics(PanicOutput::Print);
         let run = move || {
             let _entered = runtime.enter();
@@ -90,7 +90,7 @@ impl Functions for Served {
     }
 }
 
-/// An exception, whose encoded `{Reason, Stack}` becomes two terms.
+/// Converts an exception to a distribution outcome, splitting the encoded `{Reason, Stack}` into two terms.
 fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
     let mut parts = Reader::new(exception);
     let class = Class::of(class);
@@ -102,8 +102,8 @@ fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
     }
 }
 
-/// Calls a function of Rust, or one of Erlang itself if this process is a peer. Passes the outcome to `done`, which may run
-/// on another thread.
+/// Calls a Rust function or, if this process is a peer, an emulated Erlang function. Passes the outcome to `done`,
+/// which may run on another thread.
 pub(super) fn call(
     node: Option<&'static NodeRuntime>,
     function: &Function<'_>,
@@ -125,7 +125,7 @@ pub(super) fn call(
         }));
     }
     let refuse = |refusal: Refusal, text: &str| {
-        // Erlang has no place for a text in these exceptions.
+        // Erlang's `badarg` and `undef` exceptions cannot carry a message, so print the explanation as a note.
         if matches!(refusal, Refusal::BadArg | Refusal::Undef) {
             let note = format!("call to `{function}`: {text}");
             match node {

@@ -1,4 +1,5 @@
-//! The exceptions that an Erlang caller receives: a panic, a function that does not exist, or what a function raises itself.
+//! Builds the exceptions that an Erlang caller receives: for a panic, for an undefined function, or because the
+//! function raised one explicitly.
 
 use serde::Serialize;
 
@@ -8,15 +9,15 @@ use crate::protocol::wire::message::{Function, Refusal};
 use crate::term::reader::{Reader, Token};
 use crate::term::{Atom, Term};
 
-/// What [`raise`] carries to the caller.
+/// The unwind payload with which [`raise`] passes an exception to the caller.
 pub(super) struct Raise {
     class: Class,
     reason: Term,
 }
 
-/// Raises an exception in the Erlang caller of this function, as `throw`, `error` and `exit` do there.
+/// Raises an exception in the Erlang caller of the current remote function, as Erlang's `throw`, `error` and `exit` do.
 ///
-/// In a caller of Rust, it is a panic.
+/// A Rust caller receives a panic instead.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Class, raise};
@@ -28,11 +29,11 @@ pub(super) struct Raise {
 /// ```
 pub fn raise(class: Class, reason: &impl Serialize) -> ! {
     let reason = Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
-    // Without the panic hook: the caller handles it.
+    // `resume_unwind` skips the panic hook, because the caller handles this exception.
     std::panic::resume_unwind(Box::new(Raise { class, reason }))
 }
 
-/// A class, and the encoded `{Reason, Stack}`.
+/// The name of an exception class, and the encoded `{Reason, Stack}`.
 pub(super) type Raised = (&'static str, Vec<u8>);
 
 fn encoded(class: Class, reason: Term, stack: Vec<Term>) -> Raised {
@@ -45,7 +46,7 @@ fn atom(name: impl Into<String>) -> Term {
     Term::Atom(Atom::new(name.into()))
 }
 
-/// A frame of a stack: module, function, its arity or its arguments, and the place.
+/// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source location.
 fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
     let (module, name) = match function {
         Function::Named { module, name, .. } => (*module, *name),
@@ -54,7 +55,7 @@ fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
     Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
 }
 
-/// How many arguments there are.
+/// The number of arguments in an encoded argument list.
 pub(super) fn arity(arguments: &[u8]) -> usize {
     match Reader::new(arguments).next() {
         Ok(Token::List(items)) => items,
@@ -73,7 +74,7 @@ impl Raise {
     }
 }
 
-/// The exception for a panic: `{rust_panic, Message}`, with its place.
+/// Builds the exception for a Rust panic: `{rust_panic, Message}`, with the panic's source location in the stack.
 pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
     let mut place = panic.location().rsplitn(3, ':').skip(1);
     let (line, file) = (place.next().and_then(|line| line.parse().ok()), place.next());
@@ -90,7 +91,7 @@ pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: 
     encoded(Class::Error, reason, vec![frame(function, counted(arguments), place)])
 }
 
-/// The exception of `erlang:throw`, `erlang:exit` and `erlang:error`.
+/// Builds the exception that a call to `erlang:throw`, `erlang:exit` or `erlang:error` raises.
 pub(super) fn raised(class: &str, reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
     encoded(Class::of(class), reason, vec![frame(function, counted(arguments), Vec::new())])
 }
@@ -99,7 +100,8 @@ pub(super) fn error(reason: Term, function: &Function<'_>, arguments: &[u8]) -> 
     encoded(Class::Error, reason, vec![frame(function, counted(arguments), Vec::new())])
 }
 
-/// The exception for a call that has no result: `undef` and `badarg` as in Erlang, otherwise the text.
+/// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or `{peer, Text}` for any
+/// other refusal.
 pub(super) fn refused(refusal: Refusal, text: &str, function: &Function<'_>, arguments: &[u8]) -> Raised {
     let reason = match refusal {
         Refusal::Undef => atom("undef"),

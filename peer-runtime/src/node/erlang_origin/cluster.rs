@@ -1,4 +1,4 @@
-//! A peer of Erlang as a part of a cluster. Distribution can also carry its control connection.
+//! Joins the peer of an Erlang origin to a cluster. The control connection can also run over distribution.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distr
     threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(|error| error.to_string())
 }
 
-/// Carries the control connection between this node and the process `origin`. Calls `lost` when one of them ends.
+/// Relays the control connection between this node and the Erlang process `origin`. Calls `lost` when either side ends.
 pub(in crate::node) fn carry(node: Arc<distribution::Node>, origin: Pid, socket: UnixStream, lost: fn() -> !) {
     io_thread::spawn(async move {
-        // Without the origin, nothing needs this node.
+        // However the relay ends, the origin is unreachable, so this node is no longer needed.
         let _ = relay(&node, &origin, socket).await;
         lost()
     });
@@ -57,7 +57,8 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
     }
 }
 
-/// Sends what the node sends: a start, an I/O request, or a message. It is lost if its node cannot be reached, as in Erlang.
+/// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang, the term is lost if
+/// the destination node cannot be reached.
 async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid, term: &[u8]) {
     let Ok(Term::Tuple(mut parts)) = Term::decode(term) else { return };
     let Some(Term::Atom(name)) = parts.first().cloned() else { return };
@@ -79,7 +80,8 @@ async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid,
     }
 }
 
-/// `{io_reply, ReplyAs, Reply}` as the node expects it, with the process that has asked.
+/// Converts `{io_reply, ReplyAs, Reply}` to the form that the node expects, which has an extra element for the
+/// requesting process.
 fn io_reply(message: &[u8]) -> Option<Vec<u8>> {
     let mut parts = Reader::new(message);
     if parts.tuple().ok()? != 3 || parts.atom().ok()? != "io_reply" {

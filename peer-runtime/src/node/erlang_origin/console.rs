@@ -24,29 +24,29 @@ use crate::util::timeouts::{CALL, Deadline};
 /// The variable with the path of the crash dump, which Common Test adds to the log of the test.
 pub(in crate::node) const DUMP: &str = "ERL_CRASH_DUMP";
 
-/// The most bytes in one request.
+/// The maximum number of output bytes that are read for one print request.
 const CHUNK: usize = 16 << 10;
-/// What a pipe holds. More is written meanwhile, perhaps without an end.
+/// The capacity of a pipe. One drain reads no more than this, because the program may keep writing forever.
 const PIPE: usize = 64 << 10;
 
 pub(in crate::node) struct Console {
     /// The reading end of the pipe that is standard output and standard error.
     output: Mutex<Output>,
     next: AtomicU64,
-    /// Who waits for the answers to requests.
+    /// The callers that wait for the answer to an I/O request, by request number.
     waiting: Mutex<HashMap<u64, oneshot::Sender<Vec<u8>>>>,
 }
 
 struct Output {
     pipe: &'static OwnedFd,
-    /// The beginning of a character whose rest has not arrived.
+    /// The first bytes of a UTF-8 character whose remaining bytes have not arrived yet.
     partial: Vec<u8>,
 }
 
 impl Console {
     pub(in crate::node) fn new(pipe: OwnedFd) -> io::Result<Self> {
         rustix::io::ioctl_fionbio(&pipe, true)?;
-        // Lives as long as the process: the handler of a crash reads it, too.
+        // Leak the descriptor, because the crash handler also reads it and may run at any time.
         let pipe: &'static OwnedFd = Box::leak(Box::new(pipe));
         if let Some(file) = std::env::var_os(DUMP).and_then(|file| CString::new(file.into_encoded_bytes()).ok()) {
             os::save_last_words(file, pipe);
@@ -58,7 +58,8 @@ impl Console {
     /// Prints all output until the process ends, on a thread of its own.
     pub(in crate::node) fn relay(&'static self, out: &'static Outgoing) {
         if std::env::var_os(DUMP).is_some() {
-            // After the handlers of the standard library, which does not replace others.
+            // Install the crash handlers only now, after the standard library's. The standard library does not replace
+            // existing handlers.
             os::catch_crashes();
         }
         let relay = move || {
@@ -68,12 +69,12 @@ impl Console {
                 // Fails only if a signal interrupts it.
                 let _ = poll(&mut polled, None);
                 if polled[0].revents() == PollFlags::HUP {
-                    return; // The program writes elsewhere.
+                    return; // The program has closed or redirected its output.
                 }
                 let printed = self.print(out);
                 out.flush();
-                // One request at a time: a node must not print faster than its origin. An origin that does not answer loses
-                // its say.
+                // Wait for the answer before sending more, so that the node cannot print faster than the origin. If the
+                // origin does not answer in time, continue anyway.
                 if let Some(printed) = printed {
                     let _ = threads::block_on(io_thread::within(Deadline::after(CALL), printed));
                 }
@@ -86,11 +87,11 @@ impl Console {
         }
     }
 
-    /// Requests to print what has been written by now, before anything that the node sends next. Returns the answer to the
-    /// last request.
+    /// Queues print requests for all output written so far, ahead of anything that the node sends next. Returns a
+    /// receiver for the answer to the last request.
     pub(in crate::node) fn print(&self, out: &Outgoing) -> Option<oneshot::Receiver<Vec<u8>>> {
         let mut output = self.output.lock();
-        // Runs before each reply, and mostly reads nothing.
+        // Leave the buffer uninitialised, because this runs before each reply and usually reads nothing.
         let mut buffer = [MaybeUninit::uninit(); CHUNK];
         let mut answer = None;
         for _ in 0..PIPE / CHUNK {
@@ -110,7 +111,7 @@ impl Console {
         answer
     }
 
-    /// Takes what has been written, without printing it.
+    /// Drains and returns the pending output, without asking the origin to print it.
     pub(in crate::node) fn taken(&self) -> String {
         let (output, mut text, mut buffer) = (self.output.lock(), Vec::new(), [0; CHUNK]);
         for _ in 0..PIPE / CHUNK {
@@ -126,24 +127,25 @@ impl Console {
         let (answer, receiver) = oneshot::channel();
         self.waiting.lock().insert(number, answer);
         let mut payload = Vec::new();
-        // OTP's origin returns both terms unchanged.
+        // The pid and the number identify the request. OTP's origin returns both unchanged in its reply.
         writer::pid(&mut payload, "nonode@nohost", [1, 0, 0]);
         writer::integer(&mut payload, number.into());
         request.append(&mut payload);
         out.hold(|queue| {
-            // Far shorter than any limit.
+            // This cannot fail, because the request is far below the frame limit.
             let _ = message::append(queue, FRAME_LIMIT, &ToOrigin::IoRequest, &payload);
         });
         receiver
     }
 
-    /// Prints a line of this crate. Unlike a write to standard error, it never waits.
+    /// Prints a `[peer]` note on the console. Unlike a write to standard error, this never blocks.
     pub(in crate::node) fn note(&self, out: &Outgoing, text: &str) {
-        // Its answer does not matter.
+        // The answer to the request is not needed.
         drop(self.request(out, &put_chars(&format!("[peer] {text}\n"))));
     }
 
-    /// Takes the answer to a request: two terms that identify it, and the answer.
+    /// Handles the origin's answer to an I/O request. `payload` holds two terms that identify the request, followed by
+    /// the answer.
     pub(in crate::node) fn answered(&self, payload: &[u8]) {
         let mut reader = Reader::new(payload);
         if reader.skip().is_ok()

@@ -20,14 +20,14 @@ use crate::util::timeouts::SHORTEST_TICKTIME;
 const COOKIE_FILE: &str = ".erlang.cookie";
 
 pub(in crate::node) struct Settings {
-    /// In the order in which `erl` reads them.
+    /// The flags from all sources, in the order in which `erl` reads them.
     flags: Vec<Flag>,
     /// The flags of the command line alone.
     given: Vec<Flag>,
 }
 
 impl Settings {
-    /// Adds the flags of variables and argument files to those of the command line.
+    /// Combines the command line flags with the flags from environment variables and argument files.
     pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, String> {
         let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
         let [before, after, last] = flags::VARIABLES.map(variable);
@@ -43,8 +43,8 @@ impl Settings {
         self.all(name).next().is_some()
     }
 
-    /// The value of a flag, or of a kernel parameter. While `erl` boots, the first of several counts, but the last for a
-    /// parameter that has a default.
+    /// The value of a flag or a kernel parameter. If it occurs several times, the first value wins, as it does while
+    /// `erl` boots. The exception is a parameter with a default (`net_ticktime`), where the last value wins.
     fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
         let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
         let parameters = parameters.filter(|[key, _]| key == name).map(|[_, value]| value);
@@ -72,7 +72,7 @@ impl Settings {
             }
         }
         if self.has("-no_epmd") {
-            return Err(format!("`-no_epmd` forbids to register the name `{name}`"));
+            return Err(format!("cannot register the name `{name}`, because `-no_epmd` is set"));
         }
         let epmd_port = std::env::var("ERL_EPMD_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(EPMD_PORT);
         let mut options = distribution::node().name(name).epmd_port(epmd_port).cookie(self.cookie()?);
@@ -119,7 +119,7 @@ impl FromStr for Interface {
     }
 }
 
-/// Completes a name with the host of this machine.
+/// Returns `name@host`. If `name` has no host part, this machine's host name is used.
 pub(in crate::node) fn full_name(name: &str, is_long: bool, origin: Option<&str>) -> Result<String, String> {
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
     let host = match host {
@@ -154,7 +154,7 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
     candidates.into_iter().flatten().find(|host| host.contains('.'))
 }
 
-/// The cookie that all Erlang nodes of a user have by default. The first node creates it.
+/// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not exist yet.
 fn cookie_of_user() -> Result<String, String> {
     let directory = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     let config = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
@@ -162,7 +162,8 @@ fn cookie_of_user() -> Result<String, String> {
     let files: Vec<_> = directories.into_iter().flatten().map(|directory| directory.join(COOKIE_FILE)).collect();
     let random = format!("{:032X}", UnwrapErr(SysRng).random::<u128>());
     if let Some(file) = files.first().filter(|_| !files.iter().any(|file| file.exists())) {
-        // Fails if another node was faster, or the home is read-only. Then the cookie stays private to this node.
+        // Creating the file fails if another node created it first, or if the home directory is read-only. If no file
+        // exists afterwards, only this node knows the random cookie.
         let _ = create_whole(file, &random);
     }
     let Some(file) = files.iter().find(|file| file.exists()) else { return Ok(random) };
@@ -170,7 +171,7 @@ fn cookie_of_user() -> Result<String, String> {
     Ok(cookie.trim().to_owned())
 }
 
-/// Creates a private file that no other node sees half written.
+/// Atomically creates a file that only its owner can read, so that no other node sees it half written.
 fn create_whole(file: &Path, text: &str) -> io::Result<()> {
     let draft = file.with_extension(name::random_name("cookie"));
     let mut opened = fs::OpenOptions::new().write(true).create_new(true).mode(0o400).open(&draft)?;

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use crate::api::look::Look;
 use crate::util::{io_thread, threads};
 
-/// One call of the closure. The error is the text of its result.
+/// The future of one call to the closure. The error is the closure's negative result, as text.
 type Call = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
 struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);
 
-/// What the closure has captured may block or panic when it is dropped, so the I/O thread leaves that to another thread.
+/// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure to another thread to
+/// drop.
 impl Drop for Closure {
     fn drop(&mut self) {
         if std::thread::current().name() == Some(io_thread::NAME) {
@@ -28,7 +29,8 @@ impl Drop for Closure {
 
 #[derive(Clone)]
 pub(crate) struct Check {
-    /// A panic ends the start, so no code sees what it has left behind.
+    /// Asserting unwind safety is sound: a panic fails the start, so no code sees the state that the panic leaves
+    /// behind.
     closure: Arc<AssertUnwindSafe<Closure>>,
     written_at: &'static Location<'static>,
     /// The address of the peer, which the closure receives.
@@ -47,7 +49,7 @@ impl Check {
             let check = Arc::clone(&check);
             Box::pin(async move {
                 let found = check(ip).await.found()?;
-                // As in `ping().map(|reply| reply == "PONG")`.
+                // `Ok(false)` and `Some(false)` mean "not ready", as in `ping().map(|reply| reply == "PONG")`.
                 let is_no = (&found as &dyn Any).downcast_ref() == Some(&false);
                 if is_no { Err("it returned `false`".to_owned()) } else { Ok(()) }
             })
@@ -56,14 +58,14 @@ impl Check {
         Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }
     }
 
-    /// Runs code of the user: never poll it on the I/O thread.
+    /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
     pub(crate) async fn call(&self) -> Result<(), String> {
         let Closure(Some(closure)) = &**self.closure else { return Err("it was dropped".to_owned()) };
         closure(self.ip).await
     }
 }
 
-/// A check equals its clones.
+/// Two checks are equal if they share the same closure, as clones do.
 impl PartialEq for Check {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.closure, &other.closure)

@@ -1,4 +1,4 @@
-//! The URL of `Ready::Http`, as people type it.
+//! Parses the URL of `Ready::Http`, accepting the informal forms that people type.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -16,9 +16,9 @@ const FORM: &str = "write a URL such as \"http://127.0.0.1:8080/health\"";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Url {
-    /// As it was typed, without a user and a password.
+    /// The URL as the user typed it, but with the user name and the password hidden.
     shown: String,
-    /// The error says what is wrong with the URL.
+    /// The parsed request, or a description of what is wrong with the URL.
     pub(crate) request: Result<Request, &'static str>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Url {
 pub(crate) struct Request {
     pub(crate) server: Server,
     pub(crate) port: u16,
-    /// All that is sent. It may contain a password.
+    /// The complete text of the HTTP request. It may contain a password.
     pub(crate) text: String,
 }
 
@@ -39,7 +39,7 @@ pub(crate) enum Server {
 }
 
 impl Server {
-    /// Whether it stands for the address of the peer, wherever that runs.
+    /// Whether this server stands for the peer's own address, wherever the peer runs.
     pub(crate) fn is_peer(&self) -> bool {
         *self == Self::Localhost || *self == Self::Ip(Ipv4Addr::LOCALHOST.into())
     }
@@ -58,7 +58,7 @@ impl Url {
             _ => Err("the scheme must be `http`"),
         };
         let shown = match rest.rsplit_once('@') {
-            // A password with a `/` makes the URL invalid, and is still a secret.
+            // A `/` in the password makes the URL invalid, but the password must still be hidden.
             Some((_, after)) if request.is_err() => format!("{scheme}://***@{after}"),
             _ if user.is_some() => format!("{scheme}://***@{authority}{path}"),
             _ => text.to_owned(),
@@ -92,7 +92,8 @@ fn server(host: &str) -> Option<Server> {
     if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
         return Some(Server::Localhost);
     }
-    // A server that listens on all addresses often prints the unspecified one as its URL.
+    // Treat the unspecified address as loopback: a server that listens on all addresses often prints `0.0.0.0` or
+    // `[::]` in its URL.
     if let Some(inner) = host.strip_prefix('[') {
         let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
         return Some(if ip.is_unspecified() { Server::Localhost } else { Server::Ip(ip.into()) });
@@ -105,7 +106,7 @@ fn server(host: &str) -> Option<Server> {
     is_name.then(|| Server::Name(host.to_owned()))
 }
 
-/// The header for `user` or `user:password`.
+/// Builds the HTTP Basic `Authorization` header from `user` or `user:password`.
 fn authorization(user: &str) -> String {
     let mut pair: Vec<u8> = percent_decode_str(user).collect();
     if !user.contains(':') {

@@ -2,7 +2,7 @@
 
 use crate::diag::foreign::fields::field;
 
-/// How many words may precede the level.
+/// The maximum number of leading words that are searched for the log level.
 const HEADER: usize = 10;
 
 const LEVEL_FIELDS: [&str; 8] = ["level", "lvl", "severity", "levelname", "log.level", "@level", "error_severity", "s"];
@@ -13,7 +13,7 @@ const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 pub(super) enum Level {
     Error,
     Warning,
-    /// Any lower level.
+    /// Any level below warning.
     Info,
 }
 
@@ -43,7 +43,8 @@ impl Level {
         }
     }
 
-    /// Reads the value of a field: a name, a letter, or a number of pino or bunyan.
+    /// Parses the value of a level field: a level name, a single letter, or a numeric level as pino and bunyan write
+    /// it.
     fn of_value(value: &str) -> Option<Self> {
         match value {
             "50" | "60" => Some(Self::Error),
@@ -53,7 +54,8 @@ impl Level {
         }
     }
 
-    /// Reads a word such as `ERROR`, `[error]`, `error:` or `ERROR:root:no`. Also returns the end of the level in it.
+    /// Parses a word such as `ERROR`, `[error]`, `error:` or `ERROR:root:no`. Returns the level, and the offset in the
+    /// word at which the level name ends.
     fn of_word(word: &str, is_column: bool) -> Option<(Self, usize)> {
         let bare = word.trim_start_matches(['[', '<', '(', '=', '|']);
         let (name, after) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
@@ -67,12 +69,12 @@ impl Level {
     }
 }
 
-/// The parts of a line without colours.
+/// The parsed parts of a log line, from which colour codes were already removed.
 #[derive(Debug)]
 pub(super) struct Entry<'a> {
     pub(super) level: Option<Level>,
     pub(super) message: &'a str,
-    /// The field of a structured line that has the text of its error.
+    /// The value of the error field in a structured log line.
     pub(super) error: Option<&'a str>,
 }
 
@@ -89,7 +91,7 @@ impl<'a> Entry<'a> {
         Self { level, message, error: None }
     }
 
-    /// JSON or logfmt.
+    /// Parses a line in JSON or logfmt format.
     fn structured(line: &'a str, level: Level) -> Self {
         let first = |names: &[&str]| names.iter().find_map(|name| field(line, name).filter(|it| !it.starts_with('{')));
         match level {
@@ -102,7 +104,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// `E1226 13:20:20.123456  4711 raft.cc:7] no quorum`
+    /// Parses a glog line, such as `E1226 13:20:20.123456  4711 raft.cc:7] no quorum`.
     fn of_glog(line: &'a str) -> Option<Self> {
         let (letter, rest) = line.split_at_checked(1)?;
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
@@ -110,7 +112,8 @@ impl<'a> Entry<'a> {
         Some(Self::new(Some(level), rest.split_once("] ")?.1))
     }
 
-    /// `4711:M 26 Dec 2026 13:20:20.123 # no quorum`. Redis marks errors, warnings and some news alike with `#`.
+    /// Parses a Redis line, such as `4711:M 26 Dec 2026 13:20:20.123 # no quorum`. Redis marks errors, warnings and
+    /// some informational messages with the same `#`, so such a line gets no level.
     fn of_redis(line: &'a str) -> Option<Self> {
         let digits = line.bytes().take_while(u8::is_ascii_digit).count();
         let [b':', b'M' | b'S' | b'C' | b'X', b' ', ..] = line.as_bytes()[digits..] else { return None };
@@ -121,9 +124,10 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// A level among the first words, after a time, a process id or the name of a logger.
+    /// Parses a plain text line. The level may be among the first words, after a time, a process id or a logger name.
     fn of_text(line: &'a str) -> Self {
-        // An indented line continues another one, as the source lines of a traceback do. tracing pads its levels.
+        // An indented line continues the previous one, as the source lines in a traceback do. The exception is
+        // `tracing`, which pads its level names with leading spaces.
         if line.starts_with([' ', '\t'])
             && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
         {
@@ -155,7 +159,7 @@ impl<'a> Entry<'a> {
             } else if !is_label(word, has_prefix || after.trim_start().starts_with(|c: char| c.is_ascii_digit()))
                 && (!has_prefix || std::mem::replace(&mut has_name, true))
             {
-                // A sentence has begun.
+                // This word is part of the message, so the header has ended.
                 break;
             }
             rest = after.trim_start();
@@ -176,7 +180,8 @@ fn is_stamp(word: &str) -> bool {
     word.contains([':', '-', '/']) && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
 }
 
-/// The text after a level, without what closes the `header` that ends with that level.
+/// Strips the rest of the header, such as a closing bracket or separators, from `text`, which follows the log level.
+/// `header` is the line up to and including the level.
 fn after_header<'a>(header: &str, text: &'a str) -> &'a str {
     let is_open = header.rfind('[') > header.rfind(']');
     let text = text.split_once(']').filter(|_| is_open).map_or(text, |(_, text)| text);

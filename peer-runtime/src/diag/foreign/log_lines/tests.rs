@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Each line with its message.
+/// Log lines that report an error, each with the message that should be extracted.
 const ERRORS: &[(&str, &str)] = &[
     // tracing and env_logger
     ("2026-12-26T13:20:20.123456Z ERROR kv::net: no quorum", "kv::net: no quorum"),

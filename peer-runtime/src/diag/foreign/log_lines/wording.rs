@@ -1,13 +1,13 @@
 //! Recognises an error by the words of a message that has no level.
 
-/// Begins a traceback of Python.
+/// The first line of a Python traceback.
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last)";
 
-/// What the system says when a resource is used up, in lower case.
+/// The operating system's error messages for an exhausted resource, in lower case.
 const SHORTAGES: [&str; 5] =
     ["too many open files", "no space left on device", "cannot allocate memory", "out of memory", "quota exceeded"];
 
-/// Other errors of the system, as `perror` and Go print them after a colon.
+/// Other operating system errors, as `perror` and Go print them after a colon.
 const SYSTEM_ERRORS: [&str; 10] = [
     "connection refused",
     "connection reset by peer",
@@ -36,7 +36,7 @@ const BEGINNINGS: [&str; 10] = [
 
 const PHRASES: [&str; 6] = ["(os error ", "os { code: ", "[errno ", "failed to ", " failed with ", " panicked at "];
 
-/// These report an error, unless one of [`NOTHING`] follows.
+/// Labels that mark a message as an error, unless a value from [`NOTHING`] follows them.
 const LABELS: [&str; 2] = [" failed: ", " error: "];
 const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
 
@@ -63,7 +63,7 @@ pub(super) fn is_error(message: &str) -> bool {
         || message.split(": ").skip(1).any(is_of_system)
 }
 
-/// Whether it begins with the class of an exception: `KeyError: 7`, or `java.io.EOFException`.
+/// Whether `message` begins with an exception class, as in `KeyError: 7` or `java.io.EOFException`.
 fn is_exception(message: &str) -> bool {
     let message = message.strip_prefix("Caused by: ").unwrap_or(message);
     let (class, rest) = message.split_at(message.find([':', ' ']).unwrap_or(message.len()));
