@@ -1,4 +1,5 @@
-//! Records what clients asked and what they were told, and checks that a correct system could have answered so.
+//! Records the requests of clients and the replies that they received, and checks that a correct system could have
+//! given those replies.
 //!
 //! A [`History`] has one of these checkers:
 //!

@@ -1,4 +1,4 @@
-//! A scope owns the peers, mailboxes, console and directory of a test or a program, and ends them.
+//! A scope owns the peers, mailboxes, console and directory of a test or a program, and cleans them up when it ends.
 
 mod barriers;
 pub(crate) mod console;

@@ -1,4 +1,4 @@
-//! What a history needs from its checker.
+//! The interface between a history and its checker.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 use super::operation::Operation;
 use crate::util::timeouts::Deadline;
 
-/// The rules of a [`History`](super::History). To write your own, implement [`Model`](super::Model).
+/// The consistency rules that a [`History`](super::History) is checked against. To write your own, implement
+/// [`Model`](super::Model).
 ///
 /// ```no_run
 /// use peer::history::{Checker, History};
@@ -20,7 +21,7 @@ pub trait Checker: Sized + 'static {
     /// A reply.
     type Output: Clone + PartialEq + Send + Serialize + DeserializeOwned;
 
-    /// The operation as a report shows it.
+    /// Formats an operation for a report.
     #[doc(hidden)]
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;
 
@@ -36,14 +37,14 @@ pub trait Checker: Sized + 'static {
         false
     }
 
-    /// Checks the operations of one key, which are sorted by their beginning.
+    /// Checks the operations of one key, which are sorted by start time.
     #[doc(hidden)]
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding;
 }
 
 pub(super) type Op<C> = Operation<<C as Checker>::Input, <C as Checker>::Output>;
 
-/// What the check of one key may use.
+/// The step, memory and time limits for checking one key.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub(super) steps: usize,
@@ -51,19 +52,20 @@ pub struct Budget {
     pub(super) deadline: Deadline,
 }
 
-/// The result for one key.
+/// The result of checking one key.
 #[derive(Debug)]
 pub enum Finding {
     Valid,
-    /// `what` completes a sentence about the key. The first clue is the wrong reply.
+    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". The
+    /// first clue refers to the wrong reply.
     Invalid {
         what: String,
         clues: Vec<Clue>,
     },
-    /// More steps may decide it.
+    /// The search used up its steps. A search with more steps may reach a result.
     OutOfSteps,
     Undecided(&'static str),
 }
 
-/// The index of an operation, and what the operation has to do with the wrong reply.
+/// The index of an operation, and a note on how that operation relates to the wrong reply.
 pub(super) type Clue = (usize, String);

@@ -18,13 +18,14 @@ use crate::util::{io_thread, truncate};
 
 /// How many keys are in use at once.
 const KEYS: usize = 3;
-/// After this many successes, a new key replaces the oldest one. Errors do not count: the keys that were written before
-/// an outage must be read after it.
+/// After this many successful operations, a new key replaces the oldest key. Errors do not count, because the keys that
+/// were written before an outage must still be read after it.
 const SUCCESSES_PER_KEY: usize = 60;
 /// How many bytes of an error are recorded.
 const ERROR_BYTES: usize = 300;
 
-/// Records operations in a [`History`](super::History). It sends nothing itself: your own client does.
+/// Records operations in a [`History`](super::History). This type sends no requests: it records the requests that your
+/// own client code sends.
 ///
 /// ```no_run
 /// # use peer::history::{Client, Registers};
@@ -38,7 +39,7 @@ pub struct Client<C: Checker>(Arc<Shared<C>>);
 
 struct Shared<C: Checker> {
     log: SharedLog<C>,
-    /// The number of the history.
+    /// The number of the history, unique in this process. It is part of each generated key.
     history: usize,
     rank: usize,
     timeout: Duration,
@@ -58,14 +59,14 @@ impl<C: Checker> Client<C> {
         self.0.rank
     }
 
-    /// Returns one of the three keys that all clients use now, such as `k0-17`. New keys replace them as operations
-    /// succeed, which keeps the check fast. No other history of this process has the same keys.
+    /// Returns one of the three keys that all clients currently use, such as `k0-17`. New keys replace the old ones as
+    /// operations succeed, which keeps the check fast. No other history in this process uses the same keys.
     pub fn key(&self) -> String {
         let oldest = self.0.log.lock().successes / SUCCESSES_PER_KEY;
         format!("k{}-{}", self.0.history, oldest + self.random(KEYS))
     }
 
-    /// Returns a number that no client of this history has got before, from 1.
+    /// Returns a number that is unique among all clients of this history. The numbers start at 1.
     pub fn unique(&self) -> u64 {
         let mut log = self.0.log.lock();
         log.last_unique += 1;
@@ -82,8 +83,9 @@ impl<C: Checker> Client<C> {
 
     /// Runs `request`, records it as `input` with its reply, and returns the reply.
     ///
-    /// After an error or the [`timeout`](super::History::timeout) of the history, the outcome is *unknown* and the
-    /// result is `None`. `request` must not send anything before it is polled, as is true of an `async fn`.
+    /// If the request fails or exceeds the history's [`timeout`](super::History::timeout), the outcome is *unknown* and
+    /// the result is `None`. `request` must not send anything before it is first polled; an `async fn` meets this
+    /// requirement.
     pub async fn call<E: Display>(
         &self,
         key: &str,
@@ -93,7 +95,8 @@ impl<C: Checker> Client<C> {
         self.record(key, input, request, Clone::clone).await
     }
 
-    /// Records the beginning of an operation. Send the request afterwards, and record its outcome with the result.
+    /// Records the start of an operation. Send the request afterwards, and then record its outcome on the returned
+    /// `Invocation`.
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
         let mut log = self.0.log.lock();
         let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());
@@ -121,7 +124,7 @@ impl<C: Checker> Client<C> {
         None
     }
 
-    /// Whether an operation has ended without success since the last call.
+    /// Returns whether an operation has ended without success since the last call of this method.
     pub(super) fn take_error(&self) -> bool {
         self.0.had_error.swap(false, Ordering::Relaxed)
     }
@@ -139,7 +142,7 @@ impl<C: Checker> fmt::Debug for Client<C> {
     }
 }
 
-/// An operation that has begun. If it is dropped, its outcome is unknown.
+/// An operation in progress. Dropping it leaves the operation's outcome recorded as unknown.
 ///
 /// ```no_run
 /// # use peer::history::{History, RegisterInput, RegisterOutput, Registers};
@@ -158,7 +161,8 @@ impl<C: Checker> fmt::Debug for Client<C> {
 pub struct Invocation<C: Checker> {
     client: Client<C>,
     index: usize,
-    /// The errors of the request go into the history, so they excuse no crash.
+    /// Marks the request's errors as consumed by the history. The test does not see them, so they cannot excuse a
+    /// crash.
     _consuming: Option<Consuming>,
 }
 

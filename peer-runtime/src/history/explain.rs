@@ -7,10 +7,10 @@ use super::checker::{Checker, Clue, Op};
 use super::operation::Outcome;
 use crate::diag::span::{Span, SpanKind};
 
-/// The most characters of a request with its reply.
+/// The maximum number of characters shown for a request and its reply.
 const LONGEST: usize = 60;
 
-/// The operations that the clues name, by their beginning. `offset` is added to all times.
+/// Returns a row for each operation that the clues refer to, ordered by start time. `offset` is added to all times.
 pub(super) fn counterexample<C: Checker>(operations: &[&Op<C>], clues: &[Clue], offset: Duration) -> Vec<Span> {
     let mut notes = BTreeMap::<usize, Vec<&str>>::new();
     clues.iter().for_each(|(index, note)| notes.entry(*index).or_default().push(note));
@@ -35,7 +35,7 @@ pub(super) fn counterexample<C: Checker>(operations: &[&Op<C>], clues: &[Clue], 
     notes.into_iter().map(row).collect()
 }
 
-/// The request, and its reply or error.
+/// Formats the request with its reply or error, without shortening.
 pub(super) fn in_full<C: Checker>(operation: &Op<C>) -> String {
     C::describe(&operation.input, operation.output()) + &problem(&operation.outcome)
 }
@@ -62,7 +62,7 @@ pub(super) fn times(begin: Duration, end: Duration) -> String {
     format!("{:>8.4}s to {:>7.4}s", begin.as_secs_f64(), end.as_secs_f64())
 }
 
-/// A line for each row, each after a line break.
+/// Formats the rows as a table. Each row is one line, preceded by a line break.
 pub(super) fn table(rows: &[Span]) -> String {
     let width = rows.iter().map(|row| row.text.chars().count()).max().unwrap_or_default();
     let line = |Span { kind, begin, end, client, text, note }: &Span| {

@@ -1,4 +1,4 @@
-//! A saved history: a line with the version, then the operations as MessagePack with named fields.
+//! The file format of a saved history: a version line, followed by the operations as MessagePack with named fields.
 
 use std::io::{Error, ErrorKind, Result};
 
@@ -8,13 +8,14 @@ use super::checker::{Checker, Op};
 
 const MAGIC: &[u8] = b"peer history ";
 const VERSION: &[u8] = b"1\n";
-/// How deep values may be nested. More could overflow the stack in an unoptimized build.
+/// The maximum nesting depth of values. Deeper nesting could overflow the stack in an unoptimized build.
 const DEPTH: usize = 64;
 
 pub(crate) fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     let mut bytes = [MAGIC, VERSION].concat();
     rmp_serde::encode::write_named(&mut bytes, operations).map_err(Error::other)?;
-    // MessagePack writes `Some(())` and `Some(None)` as `None`, which would change the verdict.
+    // Check that the operations survive a round trip. MessagePack writes `Some(())` and `Some(None)` as `None`, which
+    // would change the verdict.
     let differs = |(one, other): &(&Op<C>, Op<C>)| one.input != other.input || one.output() != other.output();
     if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?).find(differs) {
         let operation = C::describe(&operation.input, operation.output());

@@ -1,4 +1,4 @@
-//! The history that a test holds: it runs clients, and checks what they recorded.
+//! The `History` type, which runs clients and checks the operations that they recorded.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
@@ -23,25 +23,29 @@ use crate::util::{io_thread, threads};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(10);
-/// The shortest interval after an error. A node that refuses connections would otherwise flood the history.
+/// The minimum interval between rounds after an error. Without it, a node that refuses connections would flood the
+/// history.
 const AFTER_ERROR: Duration = Duration::from_millis(100);
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20 };
 
-/// Receives each new history on the thread that creates it. Returns the test of that thread.
+/// A callback that receives each new history, on the thread that creates the history. It returns the test that the
+/// thread belongs to.
 type Observer = fn(Arc<dyn Recording>) -> Option<HistoryOwner>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
-/// Only the first call has an effect.
+/// Installs the observer of new histories. Only the first call has an effect.
 pub(crate) fn observe(observer: Observer) {
     OBSERVER.get_or_init(|| observer);
 }
 
 /// The operations of concurrent clients, with their times and outcomes. Clones share the operations.
 ///
-/// A test that passes without a [`check`](Self::check) of all operations prints a line that says so.
+/// If a test passes although some operations were never covered by a [`check`](Self::check), the test prints a line
+/// about that.
 ///
-/// If the test fails, its bundle has the history as `history.txt` and, for [`load`](Self::load), as `history.bin`.
+/// If the test fails, its bundle contains the history as `history.txt`, and as `history.bin` for use with
+/// [`load`](Self::load).
 ///
 /// ```no_run
 /// # use peer::{history::{History, Registers}, nemesis::Nemesis, prelude::*};
@@ -91,8 +95,8 @@ impl<C: Checker> History<C> {
         Self { timeout, ..self }
     }
 
-    /// Sets the time between two rounds of each of the [`clients`](Self::clients). The default is 10 ms. After an error
-    /// it is at least 100 ms.
+    /// Sets how long each of the [`clients`](Self::clients) pauses between two rounds. The default is 10 ms. After an
+    /// error, the pause is at least 100 ms.
     pub fn interval(self, interval: Duration) -> Self {
         Self { interval, ..self }
     }
@@ -103,13 +107,14 @@ impl<C: Checker> History<C> {
         self
     }
 
-    /// Sets about how many bytes the search may use, besides the operations themselves. The default is 512 MiB.
+    /// Sets the approximate memory limit of the search, in bytes, not counting the operations themselves. The default
+    /// is 512 MiB.
     pub fn memory_limit(mut self, bytes: usize) -> Self {
         self.limits.bytes = bytes;
         self
     }
 
-    /// Returns a client for a task or a thread of your own. Reports show its `rank`.
+    /// Returns a client for use in your own task or thread. Reports identify the client by its `rank`.
     pub fn client(&self, rank: usize) -> Client<C> {
         Client::new(Arc::clone(&self.log), self.number, rank, self.timeout)
     }
@@ -124,7 +129,7 @@ impl<C: Checker> History<C> {
             all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
         });
-        // A round cannot return an error to the test.
+        // Poll the rounds as library code, because a round cannot return an error to the test.
         Poller::Library.runs(poll_all).await
     }
 
@@ -135,10 +140,10 @@ impl<C: Checker> History<C> {
         }
     }
 
-    /// Checks the operations so far, on another thread.
+    /// Checks the operations recorded so far. The check runs on another thread.
     ///
     /// # Errors
-    /// The explanation of any [`Verdict`] but `Valid`.
+    /// Fails if the [`Verdict`] is not `Valid`. The error contains the verdict's explanation.
     #[track_caller]
     pub fn check(&self) -> impl Future<Output = Result> + Send + use<C> {
         let (history, caller) = (self.clone(), Location::caller());
@@ -157,10 +162,10 @@ impl<C: Checker> History<C> {
         }
     }
 
-    /// Checks the operations so far, on this thread.
+    /// Checks the operations recorded so far, on the calling thread.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        // A copy, since the report of a test that times out during the search needs the lock.
+        // Search a copy of the operations: if the test times out during the search, its report needs the lock.
         let (operations, offset) = {
             let mut log = self.log.lock();
             log.begin_check();

@@ -15,7 +15,8 @@ const LISTED: usize = 2;
 
 /// Checks that a store of strings is linearizable. Each key starts as `""`.
 ///
-/// Appends of unique values find the most: every later get shows an append that was lost or applied twice.
+/// Appending unique values finds the most bugs, because every later get reveals an append that was lost or applied
+/// twice.
 ///
 /// ```no_run
 /// # use peer::history::{History, KeyValue};
@@ -31,7 +32,7 @@ const LISTED: usize = 2;
 #[derive(Debug)]
 pub struct KeyValue(());
 
-/// A request to a [`KeyValue`] store. The reply to a get is `Some` value, and any other reply is `None`.
+/// A request to a [`KeyValue`] store. The reply to a get is `Some(value)`; the reply to a put or an append is `None`.
 ///
 /// ```no_run
 /// # use peer::history::{History, KeyValue, KeyValueInput};
@@ -110,7 +111,7 @@ impl Checker for KeyValue {
     }
 }
 
-/// What an operation wrote or read.
+/// Returns the string that an operation wrote or read.
 fn text(operation: &Op<KeyValue>) -> &str {
     match &operation.input {
         Put(value) | Append(value) => value,
@@ -118,7 +119,8 @@ fn text(operation: &Op<KeyValue>) -> &str {
     }
 }
 
-/// Stands for all values with which no reply begins. No get fits until the next put, whatever is appended.
+/// The state for all values that are not a prefix of any reply. In this state, no get can match until the next put,
+/// regardless of further appends.
 const UNSEEN: State = State::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -130,12 +132,13 @@ enum Action<'a> {
 
 struct Store<'a> {
     operations: &'a [&'a Op<KeyValue>],
-    /// The replies that are no prefix of another one, sorted.
+    /// The sorted replies to gets, without those that are a prefix of another reply.
     replies: Vec<&'a str>,
-    /// A state is the first reply that begins with the value, and the length of the value.
+    /// Numbers the states. A value is identified by the index of the first reply that starts with it, and by its
+    /// length.
     prefixes: Numbering<(usize, usize)>,
     actions: Numbering<Action<'a>>,
-    /// The results of appends, by state and action.
+    /// Caches the state that results from an append, keyed by the previous state and the action.
     appended: HashMap<(State, usize), State>,
 }
 
@@ -146,7 +149,7 @@ impl Store<'_> {
         if is_seen { self.prefixes.add((first, value.len())) } else { UNSEEN }
     }
 
-    /// What is wrong with `append` in the reply of `get`.
+    /// Describes how the reply to `get` contradicts `append`, if it does.
     fn flaw(&self, append: &Op<KeyValue>, get: &Op<KeyValue>) -> Option<String> {
         let changes = || self.operations.iter().filter(|other| other.input != Get && other.begin <= get.end);
         let is_kept = || changes().all(|other| !matches!(other.input, Put(_)) || other.precedes(append));

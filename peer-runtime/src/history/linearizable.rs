@@ -1,4 +1,4 @@
-//! What all checks of linearizability share: they prepare the search, and pick the operations of a counterexample.
+//! Code shared by all linearizability checkers: it prepares the search, and picks the operations of a counterexample.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::Hash;
@@ -11,7 +11,7 @@ use super::search::{Call, Machine, Searched, State, search};
 /// How many concurrent operations a counterexample shows.
 const CONCURRENT: usize = 3;
 
-/// Numbers distinct values from 0.
+/// Assigns consecutive numbers to distinct values, starting at 0.
 pub(super) struct Numbering<T> {
     numbers: HashMap<T, usize>,
     pub(super) values: Vec<T>,
@@ -34,14 +34,15 @@ impl<T: Clone + Eq + Hash> Numbering<T> {
     }
 }
 
-/// A machine for the operations of one key. Its methods take their indices.
+/// A state machine for the operations of one key. Its methods identify operations by index.
 pub(super) trait Translation: Machine {
     fn is_read(&self, operation: usize) -> bool;
 
-    /// `None` for an operation without a reply that cannot explain any reply.
+    /// Returns the action of an operation. Returns `None` if the operation got no reply and cannot explain any other
+    /// reply.
     fn action(&mut self, operation: usize) -> Option<usize>;
 
-    /// The operations that show why a reply is wrong in all of these states.
+    /// Returns the operations that show why the reply of operation `wrong` is impossible in all of `states`.
     fn clues(&self, wrong: usize, states: &BTreeSet<State>) -> Vec<Clue>;
 }
 
@@ -73,7 +74,8 @@ pub(super) fn check<I, O>(operations: &[&Operation<I, O>], mut machine: impl Tra
     }
 }
 
-/// The last change and the last read before the wrong reply, and changes at the same time. `calls` are sorted by end.
+/// Returns context for the wrong reply: the last change and the last read before it, and some concurrent changes.
+/// `calls` must be sorted by end time.
 fn neighbors<I, O>(operations: &[&Operation<I, O>], calls: &[Call], wrong: usize) -> Vec<Clue> {
     let Operation { begin, end, .. } = *operations[wrong];
     let (before, rest) = calls.split_at(calls.partition_point(|call| call.end < begin));

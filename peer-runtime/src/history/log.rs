@@ -22,20 +22,21 @@ pub(crate) struct HistoryOwner {
 
 pub(super) struct Log<C: Checker> {
     pub(super) since: Instant,
-    /// From the start of the test until `since`. Reports add it, to show the same times as the timeline.
+    /// The time from the start of the test to `since`. Reports add it to operation times, so that they match the
+    /// timeline.
     pub(super) offset: Duration,
     /// The time of the last event.
     latest: Duration,
     pub(super) operations: Vec<Op<C>>,
     pub(super) successes: usize,
     pub(super) last_unique: u64,
-    /// Alive while `History::clients` runs.
+    /// Can be upgraded only while `History::clients` is running.
     pub(super) workload: Weak<()>,
     /// The last verdict, and its counterexample.
     pub(super) checked: Option<(Verdict, Vec<Span>)>,
-    /// `None` outside a test, and for a loaded history.
+    /// The test that owns the history. `None` outside a test, and for a loaded history.
     pub(super) owner: Option<HistoryOwner>,
-    /// Stands while there are operations that no check has seen.
+    /// A caveat that stays raised while some operations have not been checked.
     unchecked: Option<Caveat>,
 }
 
@@ -57,13 +58,13 @@ impl<C: Checker> Log<C> {
         }
     }
 
-    /// No two events have the same time, even with a coarse clock.
+    /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse clock.
     fn now(&mut self) -> Duration {
         self.latest = self.since.elapsed().max(self.latest + Duration::from_nanos(1));
         self.latest
     }
 
-    /// Returns the index of the new operation.
+    /// Records the start of an operation, and returns the operation's index.
     pub(super) fn begin(&mut self, client: usize, key: &str, input: C::Input) -> usize {
         if let (None, Some(owner)) = (&self.unchecked, &self.owner) {
             let doubt = Doubt::UncheckedHistory { was_checked_before: self.checked.is_some() };
@@ -74,7 +75,7 @@ impl<C: Checker> Log<C> {
         self.operations.len() - 1
     }
 
-    /// Records that a check reads all operations so far.
+    /// Withdraws the caveat about unchecked operations, because a check is about to cover all operations so far.
     pub(super) fn begin_check(&mut self) {
         self.unchecked.take().inspect(Caveat::withdraw);
     }
@@ -86,15 +87,15 @@ impl<C: Checker> Log<C> {
     }
 }
 
-/// A history with any checker, as the nemesis and the bundle see it.
+/// A type-erased history, for use by the nemesis and the bundle.
 pub(crate) trait Recording: Send + Sync {
-    /// How many operations have succeeded. `None` unless `History::clients` runs.
+    /// Returns the number of successful operations, or `None` if `History::clients` is not running.
     fn progress(&self) -> Option<usize>;
-    /// The last operation that ended without success.
+    /// Describes the last operation that ended without success.
     fn last_error(&self) -> Option<String>;
     fn checked(&self) -> Option<(Verdict, Vec<Span>)>;
     fn saved(&self) -> io::Result<Vec<u8>>;
-    /// A line for each operation.
+    /// Formats all operations, one per line.
     fn listing(&self) -> String;
 }
 

@@ -14,10 +14,11 @@ use super::search::{Machine, State};
 
 /// How many of the possible replies a report lists.
 const LISTED: usize = 4;
-/// The bytes that the tables and the allocator need for a state.
+/// The estimated overhead of one state in the tables and the allocator, in bytes.
 const STATE_BYTES: usize = 128;
 
-/// A sequential version of your system: the state of one key. Each key starts with the default value.
+/// A sequential model of your system. A value of this type is the state of one key, and each key starts with the
+/// default value.
 ///
 /// ```
 /// use peer::history::{History, Model, Verdict};
@@ -46,10 +47,12 @@ pub trait Model: Clone + Default + Eq + Hash + 'static {
     /// A reply.
     type Output: Clone + Debug + PartialEq + Send + Serialize + DeserializeOwned;
 
-    /// Executes a request, and returns the right reply. It must be deterministic, and accept any request in any state.
+    /// Executes a request, and returns the correct reply. This method must be deterministic, and must accept any
+    /// request in any state.
     fn apply(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Whether a request never changes the state. It makes the check faster, and a history vacuous if all its reads fail.
+    /// Returns whether a request never changes the state. Marking reads speeds up the check. It also makes the verdict
+    /// `Vacuous` if all reads fail.
     fn is_read(_input: &Self::Input) -> bool {
         false
     }
@@ -74,11 +77,11 @@ impl<M: Model> Checker for M {
     }
 }
 
-/// An action is the index of an operation.
+/// Runs a user's model as the state machine of the search. Its actions are operation indices.
 struct Interpreter<'a, M: Model> {
     operations: &'a [&'a Op<M>],
     states: Numbering<Rc<M>>,
-    /// An operation for each distinct request without a reply.
+    /// The index of one operation for each distinct request that got no reply.
     unknown: Vec<usize>,
     bytes: usize,
 }
@@ -95,7 +98,7 @@ impl<M: Model> Machine for Interpreter<'_, M> {
         if next == known {
             let mut hashed = ByteCount(0);
             self.states.values[next].hash(&mut hashed);
-            // A collection may be half empty.
+            // Count the hashed bytes twice, because half of a collection's capacity may be unused.
             self.bytes += STATE_BYTES + size_of::<M>() + 2 * hashed.0;
         }
         Some(next)
@@ -131,7 +134,7 @@ impl<M: Model> Translation for Interpreter<'_, M> {
     }
 }
 
-/// Estimates the size of a value, with what it owns, by the bytes that it hashes.
+/// Estimates the size of a value, including its heap data, by counting the bytes that the value hashes.
 struct ByteCount(usize);
 
 impl Hasher for ByteCount {

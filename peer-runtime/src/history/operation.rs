@@ -1,10 +1,11 @@
-//! One request of a client, and its outcome. Saved histories contain these names.
+//! One request of a client, and its outcome. The field and variant names are part of the file format of saved
+//! histories.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Times count from the creation of the history.
+/// A recorded operation. Its times are relative to the creation of the history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Operation<I, O> {
     pub(super) client: usize,
@@ -19,7 +20,7 @@ pub struct Operation<I, O> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Outcome<O> {
     Ok(O),
-    /// The operation has no effect, for this reason.
+    /// The operation had no effect. The string gives the reason.
     Fail(String),
     /// The operation may take effect at any time after its beginning, or never.
     Unknown(String),

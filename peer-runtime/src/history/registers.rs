@@ -41,7 +41,7 @@ pub enum RegisterInput<V> {
     Write(V),
     /// Empties the register.
     Delete,
-    /// Writes the second value if the register has the first.
+    /// Writes the second value if the register currently holds the first value.
     CompareAndSet(Option<V>, V),
 }
 
@@ -55,7 +55,7 @@ pub enum RegisterOutput<V> {
     Empty,
     /// A write, a delete or a compare-and-set took effect.
     Done,
-    /// A compare-and-set found another value.
+    /// A compare-and-set found a value other than the expected one.
     Mismatch,
 }
 
@@ -159,16 +159,16 @@ fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
     }
 }
 
-/// Stands for all values that no operation read or expected. No reply distinguishes them.
+/// The state for all values that no operation read or expected. No reply can distinguish between these values.
 const UNSEEN: State = State::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Action {
     Store(State),
-    /// A read swaps a value for itself.
+    /// Requires the first state and stores the second. A read is modelled as a swap of a value with itself.
     Swap(State, State),
     IsNot(State),
-    /// The reply belongs to another kind of request.
+    /// The recorded reply does not fit the kind of request, so no state can produce it.
     Impossible,
 }
 
@@ -201,7 +201,8 @@ impl<V: Eq + Hash> Translation for Register<'_, V> {
         let state = |value: Option<_>| value.and_then(|value| self.values.get(&value)).unwrap_or(UNSEEN);
         let (old, new) = (state(compared(operation)), state(written(operation)));
         Some(self.actions.add(match (&operation.input, operation.output()) {
-            // An unseen value can explain only a mismatch.
+            // Skip an operation that got no reply and wrote a value that nobody read or expected. It could only explain
+            // a mismatch, and there is none.
             (_, None) if new == UNSEEN && !self.has_mismatch => return None,
             (Read, Some(Value(_) | Empty)) => Action::Swap(old, old),
             (Write(_) | Delete, Some(Done) | None) => Action::Store(new),

@@ -1,7 +1,8 @@
 //! Searches for an order of concurrent operations that explains every reply.
 //!
-//! The search is depth first, and remembers dead ends. Operations without a reply would make it exponential, since each
-//! stays open for ever. So it tries them last, and only where they make a difference.
+//! The search is depth first, and remembers dead ends. An operation without a reply stays open forever, so such
+//! operations would make the search exponential. The search therefore tries them last, and only where they make a
+//! difference.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
@@ -9,9 +10,9 @@ use std::time::Duration;
 
 use super::checker::Budget;
 
-/// The search reads the clock once in this many steps.
+/// The number of search steps between two checks of the deadline.
 const STEPS_PER_READING: usize = 64;
-/// The bytes of a remembered position besides its lists, with the overhead of the table and the allocator.
+/// The estimated bytes per remembered position, excluding its lists but including table and allocator overhead.
 const POSITION_BYTES: usize = 256;
 
 /// The number of a state. The initial state is 0.
@@ -19,25 +20,25 @@ pub(super) type State = usize;
 
 /// A model whose states and operations are numbers.
 pub(super) trait Machine {
-    /// The state after an action, or `None` if the action has another reply in this state.
+    /// Returns the state after an action, or `None` if the action's recorded reply is impossible in this state.
     fn step(&mut self, state: State, action: usize) -> Option<State>;
 
-    /// The memory that its states use.
+    /// Returns the memory used by the machine's states, in bytes.
     fn bytes(&self) -> usize {
         0
     }
 }
 
-/// An operation that the search has to place.
+/// An operation that the search must place in the sequential order.
 pub(super) struct Call {
-    /// Its index among the operations of its key.
+    /// The index of the operation among the operations of its key.
     pub(super) operation: usize,
     /// Calls with the same action are interchangeable.
     pub(super) action: usize,
-    /// Whether it changes no state in which its reply is right.
+    /// Whether the operation leaves the state unchanged whenever its reply is correct.
     pub(super) is_read: bool,
     pub(super) begin: Duration,
-    /// `Duration::MAX` without a reply.
+    /// When the reply arrived, or `Duration::MAX` if there was no reply.
     pub(super) end: Duration,
 }
 
@@ -55,11 +56,12 @@ struct Position {
     state: State,
     /// How many calls have begun.
     begun: usize,
-    /// The calls that have begun and must still be placed, the earliest reply first.
+    /// The calls that have begun and must still be placed in the order, sorted by reply time.
     open: Vec<usize>,
 }
 
-/// The calls without a reply that have begun and may still be placed, in ascending order.
+/// The "spare" calls, in ascending order: calls that have begun, never got a reply, and may optionally be placed in the
+/// order.
 type Spare = Rc<Vec<usize>>;
 
 #[derive(Default)]
@@ -68,16 +70,16 @@ struct Frame {
     spare: Spare,
     /// How many of the open and spare calls were tried.
     tried: usize,
-    /// The previous state, if a spare call led here.
+    /// The previous state, if this frame was reached by placing a spare call.
     before_spare: Option<State>,
 }
 
 struct Search<'a> {
     machine: &'a mut dyn Machine,
-    /// Sorted by their end.
+    /// All calls, sorted by end time.
     calls: &'a [Call],
     by_begin: Vec<usize>,
-    /// By the first open call.
+    /// The positions known to fail, indexed by their first open call.
     dead_ends: Vec<HashMap<Position, Vec<Spare>>>,
 }
 
@@ -122,12 +124,13 @@ impl Search<'_> {
         Searched::OutOfSteps
     }
 
-    /// The next call to try, as an index into the open calls followed by the spare ones, and the state after it.
+    /// Returns the next call to try and the state after it. The call is an index into the open calls followed by the
+    /// spare calls.
     fn choose(&mut self, frame: &mut Frame) -> Option<(usize, State)> {
         let (calls, state) = (self.calls, frame.position.state);
         let (open, spare) = (&frame.position.open[..], &frame.spare[..]);
         let count = open.len() + spare.len();
-        // A read that fits now rules out no order, so there is no need to try anything else.
+        // Placing a read that matches the current state rules out no order, so no alternative needs to be tried.
         let fits = |call: &usize| calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some();
         if frame.tried == 0
             && let Some(read) = open.iter().position(fits)
@@ -142,9 +145,9 @@ impl Search<'_> {
             let Call { action, is_read: false, .. } = *call(choice) else { continue };
             let Some(next) = self.machine.step(state, action) else { continue };
             let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
-                // The previous frame reaches the same state, and keeps its spare call.
+                // The previous frame can reach the same state directly, without using up a spare call.
                 || frame.before_spare.is_some_and(|before| self.machine.step(before, action) == Some(next))
-                // Of interchangeable calls, the most urgent one goes first.
+                // Among interchangeable calls, try only the one that must be placed soonest.
                 || (0..choice).any(|earlier| call(earlier).action == action);
             if !is_pointless {
                 return Some((choice, next));
@@ -164,7 +167,7 @@ impl Search<'_> {
         self.begin_calls(Frame { position, spare, tried: 0, before_spare: of_spare.map(|_| frame.position.state) })
     }
 
-    /// Adds the calls that begin before the next reply.
+    /// Adds to the frame all calls that begin before the earliest reply of an open call.
     fn begin_calls(&self, mut frame: Frame) -> Frame {
         let Position { begun, open, .. } = &mut frame.position;
         while let Some(&next) = self.by_begin.get(*begun)
@@ -177,7 +180,8 @@ impl Search<'_> {
         frame
     }
 
-    /// A position that failed also fails with fewer spare calls.
+    /// Returns whether the frame is known to fail. A position that has failed also fails with a subset of its spare
+    /// calls.
     fn is_dead_end(&self, Frame { position, spare, .. }: &Frame) -> bool {
         let known = position.open.first().and_then(|due| self.dead_ends[*due].get(position));
         known.is_some_and(|known| known.iter().any(|other| is_subset(spare, other)))

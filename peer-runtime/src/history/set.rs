@@ -34,7 +34,7 @@ const LISTED: usize = 4;
 #[derive(Debug)]
 pub struct Set<T>(PhantomData<T>);
 
-/// A request to a [`Set`]. The reply to a read has the elements, and the reply to an add is empty.
+/// A request to a [`Set`]. The reply to a read contains the elements; the reply to an add is empty.
 ///
 /// ```no_run
 /// # use peer::history::{History, Set, SetInput};

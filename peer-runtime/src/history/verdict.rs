@@ -1,4 +1,4 @@
-//! Decides a whole history, key by key.
+//! Computes the verdict for a whole history, one key at a time.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -10,13 +10,14 @@ use super::explain;
 use crate::diag::span::Span;
 use crate::util::timeouts::Deadline;
 
-/// The steps for each operation in the first search of a key. Each further search has [`GROWTH`] times as many.
+/// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`] times as many steps.
 const FIRST_STEPS: usize = 256;
 const GROWTH: usize = 8;
 /// At least one in this many operations must succeed.
 const ONE_IN: usize = 20;
 
-/// The result of a check. Each text is the explanation for a report. See [`Model`](super::Model) for an example.
+/// The result of a check. The string in a variant explains the result for a report. See [`Model`](super::Model) for an
+/// example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
@@ -24,9 +25,11 @@ pub enum Verdict {
     Valid,
     /// No correct system gives these replies.
     Invalid(String),
-    /// The search reached a limit, or a set lacks its last read.
+    /// The search reached its time or memory limit, or a set was not read after its last add.
     Undecided(String),
-    /// No reply is wrong, but no read succeeded, or less than 5% of all operations, or of a kind that was tried 20 times.
+    /// No reply is wrong, but too few operations succeeded to prove anything. One of these holds: no read succeeded;
+    /// less than 5% of all operations succeeded; or less than 5% succeeded of one kind that was tried at least 20
+    /// times.
     Vacuous(String),
 }
 
@@ -36,10 +39,10 @@ pub(super) struct Limits {
     pub(super) bytes: usize,
 }
 
-/// Returns the verdict and its counterexample. `offset` is added to the times that they show.
+/// Returns the verdict and its counterexample. `offset` is added to all times shown in them.
 pub(super) fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration) -> (Verdict, Vec<Span>) {
     let deadline = Deadline::after(limits.time);
-    // Keys take turns, so that a hard key does not hide the wrong reply of another one.
+    // Search the keys in turns, so that a key that is slow to check cannot hide a wrong reply on another key.
     let keys = grouped(all, |operation| &operation.key).into_iter();
     let mut turns: VecDeque<_> = keys.map(|operations| (operations.len() * FIRST_STEPS, operations)).collect();
     let mut undecided = None;
@@ -62,14 +65,14 @@ pub(super) fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration
     (verdict.unwrap_or(Verdict::Valid), Vec::new())
 }
 
-/// Says why the history proves nothing, if that is so.
+/// Returns an explanation if the history proves nothing because too few operations succeeded.
 fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
     if all.is_empty() {
         return Some("the history has no operations".to_owned());
     }
     let too_few = |operations: Vec<&Op<C>>, which: &str| {
         let (ok, count) = (operations.iter().filter(|operation| operation.is_ok()).count(), operations.len());
-        // The last ones were cut off by the end of the workload.
+        // Take the example from the middle, because the last operations were cut off when the workload ended.
         let example = operations[count / 2..].iter().find(|operation| !operation.is_ok());
         let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
         Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
@@ -83,7 +86,7 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         .or_else(|| (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned()))
 }
 
-/// Groups and their items keep the order of `all`.
+/// Groups items by key. Both the groups and the items within a group keep the order of `all`.
 fn grouped<'a, T, K: Eq + Hash>(all: &'a [T], key: impl Fn(&'a T) -> K) -> Vec<Vec<&'a T>> {
     let (mut numbers, mut groups) = (HashMap::new(), Vec::new());
     for item in all {

@@ -21,7 +21,7 @@ use timeout_report::TimeoutReport;
 static ALL: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
 
 pub(crate) struct Barriers {
-    /// The number of the scope.
+    /// The id of the scope that owns these barriers.
     scope: u64,
     is_test: bool,
     peers: Arc<Peers>,
@@ -29,19 +29,19 @@ pub(crate) struct Barriers {
     participants: Mutex<Participants>,
 }
 
-/// The participants of barriers without `parties`.
+/// The participants that a barrier waits for, unless it counts arrivals with `parties`.
 enum Participants {
     NodesAndOrigin,
     Nodes,
-    /// Only the nodes with these names, which run the test body. `left` is the error of later arrivals, set when the
-    /// first of these nodes has finished.
+    /// Only the named nodes, which run the test body. Once the first of these nodes has finished, `left` holds the
+    /// error that later arrivals receive.
     Ranks {
         names: Vec<String>,
         left: Option<Broken>,
     },
 }
 
-/// Another scope of the origin, whose thread arrives here.
+/// Identifies another scope in the origin, when one of its threads arrives at a barrier of this scope.
 pub(super) struct Caller {
     pub(super) label: String,
     pub(super) scope: u64,
@@ -77,7 +77,8 @@ impl Barriers {
             ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
     }
 
-    /// Breaks the barriers that wait for the rank `name`, now and later: its test body has finished.
+    /// Called when the test body of the rank `name` has finished. Breaks all current and future barriers that wait for
+    /// that rank.
     pub(crate) fn rank_leaves(&self, name: &str, node: &str) {
         let text = "the node has finished its test body and will not arrive";
         let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };
@@ -134,7 +135,7 @@ impl Barriers {
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
-        // A node can pass the error on only as the result of a call.
+        // A node's barrier error can reach the test only as the result of a call to that node.
         let is_called = |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
         let is_for_test = is_for_test && (who == Who::Origin || nodes.iter().any(is_called));
         let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
@@ -156,8 +157,8 @@ impl Barriers {
         answers
     }
 
-    /// The error of an origin that arrives in a scope without nodes. It would pass at once, and nodes that start later
-    /// would wait for it.
+    /// Returns the error for an origin that arrives while its scope has no nodes. Without this error, the origin would
+    /// pass at once, and nodes that start later would wait for it in vain.
     fn without_nodes(&self) -> Broken {
         let what = "no other participant exists: this scope has no running node";
         Broken::new(Break::Refused, what).hint(if self.is_test {
@@ -196,7 +197,8 @@ impl Barriers {
         self.table.lock().withdraw(who, id);
     }
 
-    /// Breaks the barriers that wait for a node that went down. First calls `observe` if the test learns of that.
+    /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will reach the test,
+    /// calls `observe` first.
     pub(super) fn node_is_down(&self, name: &str, node: &str, reason: &Reason, output: &str, observe: impl FnOnce()) {
         let meetings = self.table.lock().take_concerned(name);
         let broken = Broken {
@@ -210,19 +212,20 @@ impl Barriers {
         break_all(meetings, &broken);
     }
 
-    /// The barriers at which `node` waits, and for how long.
+    /// Returns the barriers at which `node` is waiting, each with the time waited so far.
     pub(super) fn waits_of(&self, node: &str) -> Vec<(String, Duration)> {
         let waits = self.table.lock().waits(|one| one.who.is_node(node));
         waits.into_iter().map(|wait| (wait.name, wait.time)).collect()
     }
 
-    /// The barriers of all scopes at which threads of this scope wait, as text: name, duration and missing nodes.
+    /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name, the time waited, and
+    /// the missing nodes.
     pub(crate) fn waits_of_own_threads(&self) -> Vec<String> {
         let all: Vec<_> = ALL.lock().iter().filter_map(Weak::upgrade).collect();
         all.iter().flat_map(|other| other.waits_by(self.scope)).collect()
     }
 
-    /// The barriers of this scope at which threads of the scope number `scope` wait.
+    /// Describes each barrier of this scope at which a thread of the scope with id `scope` is waiting.
     fn waits_by(&self, scope: u64) -> Vec<String> {
         let nodes = self.nodes();
         let table = self.table.lock();
@@ -237,12 +240,12 @@ impl Barriers {
     }
 }
 
-/// Call this without holding a lock.
+/// Fails all waits at these barriers with `why`. The caller must not hold a lock.
 fn break_all(meetings: impl IntoIterator<Item = Meeting>, why: &Broken) {
     answer(meetings.into_iter().flat_map(|meeting| meeting.answers(&Verdict::Broken(why.clone()))).collect());
 }
 
-/// Call this without holding a lock.
+/// Delivers the verdicts to the waiting participants. The caller must not hold a lock.
 fn answer(answers: Answers) {
     for (answer, verdict) in answers {
         answer(verdict);

@@ -1,4 +1,4 @@
-//! The console of a scope: the output of its peers, line by line, with their names.
+//! The console of a scope: the output of its peers, split into lines that each carry the peer's name.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -12,26 +12,27 @@ use crate::util::lines;
 use crate::util::mutex::Mutex;
 use crate::util::name;
 
-/// Shows a line of the console at once, without waiting. It also receives the label of the node.
+/// A callback that displays a console line immediately, and must not block. Its arguments are the node's label and the
+/// line.
 pub(crate) type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
-/// How much memory the output takes that a test keeps in case it fails, in bytes.
+/// The memory limit, in bytes, for the output that a test keeps in case it fails.
 const KEPT: usize = 16 << 20;
-/// The memory of a line besides its text: its entry, and what the allocator adds to two strings.
+/// The memory overhead of a logged line: its log entry, plus the allocator's overhead for two strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
-/// Begins the lines of this crate.
+/// The prefix of the lines that this crate writes.
 const NOTE: &str = "[peer] ";
-/// A longer line is shown in pieces of this size.
+/// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Line {
-    /// The time since its scope began.
+    /// The time of the line, relative to the start of its scope.
     pub(crate) at: Duration,
-    /// The name of the node; empty if the line belongs to none.
+    /// The name of the node, or an empty string if the line belongs to no node.
     pub(crate) node: String,
     pub(crate) text: String,
-    /// Whether it was shown at once, so that a report need not repeat it.
+    /// Whether the line was already displayed live, so that a report need not repeat it.
     pub(crate) is_shown: bool,
     pub(crate) kind: LineKind,
 }
@@ -39,11 +40,11 @@ pub(crate) struct Line {
 /// Who wrote a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LineKind {
-    /// A peer printed it, or it is a part of a panic of the test.
+    /// Output of a peer, or part of a panic message from the test.
     Output,
-    /// A remark of this crate.
+    /// A note written by this crate.
     Note,
-    /// A remark of this crate about a fault that the test has injected.
+    /// A note written by this crate about a fault that the test injected.
     Fault,
 }
 
@@ -74,14 +75,14 @@ pub(crate) struct Console {
 enum Sink {
     /// Standard error of this program.
     Stderr,
-    /// For a test that shows output at once.
+    /// A callback, for a test that displays its output live.
     Show(Show),
     /// The log, which the report of a failed test shows.
     Log,
 }
 
 struct State {
-    /// The beginning of an unfinished line, by node.
+    /// The unfinished last line of each node.
     partial: HashMap<String, Vec<u8>>,
     /// The label of each node that has one.
     labels: HashMap<String, Arc<str>>,
@@ -98,7 +99,8 @@ impl Console {
         Self { sink: show.map_or(Sink::Log, Sink::Show), ..Self::limited(LONGEST, KEPT) }
     }
 
-    /// Shows lines in pieces of `longest` bytes, at least 4, and logs `kept` bytes.
+    /// Creates a console that splits lines after `longest` bytes (which must be at least 4), and keeps up to `kept`
+    /// bytes in its log.
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
         let (partial, labels, panics) = Default::default();
         let state = State { partial, labels, panics, log: BoundedLog::new(kept) };
@@ -109,7 +111,7 @@ impl Console {
         self.state.lock().labels.insert(node.to_owned(), Arc::clone(label));
     }
 
-    /// Takes output of `node`, and shows the lines that it completes.
+    /// Appends output from `node`, and shows each line that is now complete.
     pub(crate) fn printed(&self, node: &str, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
@@ -144,7 +146,7 @@ impl Console {
     }
 
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
-        // A program does not show its own name. In a node, the origin adds the name.
+        // A program omits its own name from its notes. If the program is a node, its origin adds the name.
         let node = if matches!(self.sink, Sink::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
@@ -171,7 +173,7 @@ impl Console {
         self.since
     }
 
-    /// The panics that its nodes printed.
+    /// Returns the panics that the nodes printed to this console.
     pub(super) fn panics(&self) -> Vec<PrintedPanic> {
         self.state.lock().panics.all()
     }
@@ -195,8 +197,8 @@ impl Console {
         lines
     }
 
-    /// The lines of its own log, followed by what `others` logged since this console began. The `last` call empties its
-    /// own log.
+    /// Returns this console's logged lines, followed by the lines that `others` have logged since this console was
+    /// created. If `last` is true, also empties this console's log.
     pub(super) fn kept_with<'a>(&self, others: impl IntoIterator<Item = &'a Self>, last: bool) -> Vec<Line> {
         let taken = last.then(|| self.state.lock().log.take());
         let mut lines = taken.map_or_else(|| self.kept(), |(lines, dropped)| self.with_dropped(lines, dropped));
@@ -208,7 +210,7 @@ impl Console {
         lines
     }
 
-    /// How many bytes unfinished lines take.
+    /// Returns the memory used by unfinished lines, in bytes.
     #[cfg(any(test, fuzzing))]
     pub(crate) fn unfinished(&self) -> usize {
         self.state.lock().partial.values().map(Vec::capacity).sum()
@@ -220,7 +222,7 @@ impl Console {
             Sink::Stderr => {
                 let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
                 let shown = [node.as_bytes(), between, line, b"\n"].concat();
-                // Fails if standard error is closed. Then there is no console.
+                // The write fails if standard error is closed, in which case there is nowhere to show the line.
                 let _ = std::io::stderr().lock().write_all(&shown);
             }
             Sink::Show(_) | Sink::Log => {

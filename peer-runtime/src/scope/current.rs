@@ -25,38 +25,40 @@ thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
-/// Set in an executable with `#[peer_test]`s. The threads of those have this mark; without one, every thread may be theirs.
+/// The mark that identifies the threads of `#[peer_test]`s. It is initialized only in an executable that has such
+/// tests. If no mark is available (`None`), any thread may belong to one of them.
 static MARK: OnceLock<Option<Mark>> = OnceLock::new();
 
-/// Returns the scope of the plain test that runs on the calling thread, if there is one.
+/// A function that returns the scope of the plain test running on the calling thread, if there is one.
 static PLAIN_TEST: OnceLock<fn() -> Option<Scope>> = OnceLock::new();
 
-/// Denies the root scope to the threads that a `#[peer_test]` starts: their peers would outlive the test. Runs before main.
+/// Prevents the threads that a `#[peer_test]` starts from using the root scope, where their peers would outlive the
+/// test. Runs before main.
 pub(crate) fn has_peer_tests() {
     MARK.get_or_init(Mark::new);
 }
 
-/// Marks the calling thread as one of a `#[peer_test]` or a hook, and with it the threads that it starts.
+/// Marks the calling thread as belonging to a `#[peer_test]` or a hook. Threads that it starts inherit the mark.
 pub(crate) fn mark_thread_of_test() {
     MARK.get().into_iter().flatten().for_each(|mark| mark.set());
 }
 
-/// Lets `find` give a scope to a thread that has entered none. Runs before main.
+/// Registers `find`, which supplies a scope for a thread that has not entered one. Runs before main.
 pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
     PLAIN_TEST.get_or_init(|| find);
 }
 
-/// The scope of a program or a node. It owns what no other scope owns.
+/// Returns the root scope of this program or node. It owns everything that no other scope owns.
 pub(crate) fn root() -> &'static Scope {
     static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
 
-/// The scope of the calling thread.
+/// Returns the scope of the calling thread.
 ///
-/// On the thread of a test, that is the scope of the test, also for a plain `#[test]` or `#[tokio::test]`. A thread that a
-/// test has started never joins a test by itself: it must [`enter`](Scope::enter) that scope. Until then, the result is
-/// `None` below a `#[peer_test]`, and otherwise the scope of the whole executable.
+/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`. A thread that a
+/// test starts does not inherit the test's scope: it must [`enter`](Scope::enter) it. Until it does, the result is
+/// `None` if the thread descends from a `#[peer_test]`, and otherwise the scope of the whole executable.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
@@ -95,7 +97,8 @@ pub(super) fn checked(operation: &str) -> Result<Scope, Error> {
     Ok(scope)
 }
 
-/// Keeps the thread in a scope until it is dropped. [`Scope::enter`] returns it. Drop several of them in reverse order.
+/// A guard, returned by [`Scope::enter`], that keeps the thread in a scope until the guard is dropped. Drop nested
+/// guards in reverse order of creation.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
@@ -105,7 +108,7 @@ pub(super) fn checked(operation: &str) -> Result<Scope, Error> {
 #[must_use = "the thread leaves the scope as soon as this is dropped"]
 pub struct Entered {
     previous: Option<Scope>,
-    /// It must not move to another thread.
+    /// Makes the guard `!Send`, because it must not move to another thread.
     _thread: std::marker::PhantomData<*const ()>,
 }
 
@@ -116,7 +119,7 @@ impl Drop for Entered {
 }
 
 impl Scope {
-    /// Makes the calling thread belong to this scope until the result is dropped.
+    /// Makes the calling thread belong to this scope until the returned guard is dropped.
     ///
     /// See [`Scope`] for an example.
     pub fn enter(&self) -> Entered {
@@ -135,15 +138,15 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 
 /// Starts a peer that is not linked: it ends with its origin. Mirrors OTP's `start/1`.
 ///
-/// Use it for a server that all tests of an executable share, in a static. The directory and the ports of the test that
-/// started it stay as long as it does. Its crash fails no test by itself, but heads the report of each test that fails
-/// afterwards.
+/// Use it for a server that is stored in a static and shared by all tests of an executable. The directory and the ports
+/// of the test that started the peer are kept for as long as the peer exists. A crash of the peer does not by itself
+/// fail a test, but it appears at the top of the report of each test that fails afterwards.
 ///
 /// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is first polled.
 ///
 /// # Errors
-/// `is_bad_option`, `is_name_in_use`, or `is_boot_failed` with the exit status or signal, the command
-/// line and the last output; `is_timeout` if it was not started within `wait_boot`.
+/// Fails with `is_bad_option`, `is_name_in_use` or `is_boot_failed`. A boot failure includes the exit status or signal,
+/// the command line and the last output. Fails with `is_timeout` if the peer has not started within `wait_boot`.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -160,7 +163,7 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// `start_link/0,1`.
 ///
 /// # Errors
-/// Those of [`start`], and `is_noscope` if the thread has no scope.
+/// The same errors as [`start`], and also `is_noscope` if the thread has no scope.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -190,8 +193,8 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
     scope_or_root().0.mailboxes.open(name)
 }
 
-/// Waits at the barrier `name` until all participants have arrived. In a test and in a program, these are all its
-/// nodes. In a node, these are the other nodes of its origin's scope, and the origin.
+/// Waits at the barrier `name` until all participants have arrived. A test or a program waits for all of its nodes. A
+/// node waits for its origin, and for the other nodes in its origin's scope.
 ///
 /// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
 /// peers with [`Peer::barrier`](crate::Peer::barrier).
@@ -238,24 +241,27 @@ pub fn barrier(name: &str) -> Barrier {
 /// Returns the private directory of the current scope, for files of the test. Only this user can enter it. It
 /// corresponds to Common Test's `priv_dir`.
 ///
-/// The first call makes it; all threads of the scope share it. It is in `tmp` of cargo's target directory if the
-/// executable is below one, otherwise in the directory for temporary files (`TMPDIR`, or `/tmp`). Its name is
-/// `<executable>-<test>-<ospid>-<n>`, with `-` for `::`, so that no two tests, runs or attempts share one.
+/// The first call creates the directory, and all threads of the scope share it. If the executable is inside cargo's
+/// target directory, the directory is created in that directory's `tmp`; otherwise it is created in the system's
+/// temporary directory (`TMPDIR`, or `/tmp`). Its name is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`,
+/// so that no two tests, runs or attempts share a directory.
 ///
-/// It is removed when the test has passed and its linked peers have ended. It is kept when the test fails, and the
-/// report says where it is; `PEER_KEEP_DIRS=1` in the environment keeps all. The directory of a program is removed when
-/// its main returns or it calls [`exit`](std::process::exit), and kept when a signal kills it.
+/// The directory is removed once the test has passed and its linked peers have ended. If the test fails, the directory
+/// is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the environment to keep all directories. A
+/// program's directory is removed when its main returns or it calls [`exit`](std::process::exit), and is kept when a
+/// signal kills the program.
 ///
-/// In a node it is `<name of the node>` in the directory of the scope that started the node. It survives a
-/// [`restart`](crate::Peer::restart), and is removed or kept with the scope's. A node on another machine, or of another
-/// user, makes one of its own, which is never removed.
+/// In a node, the directory is `<name of the node>` inside the directory of the scope that started the node. It
+/// survives a [`restart`](crate::Peer::restart), and is removed or kept together with the scope's directory. A node
+/// that runs on another machine or as another user creates its own directory, which is never removed.
 ///
-/// The path leaves room for a Unix socket with a name of 20 bytes. For that, the name of the test is cut, a very long
-/// target directory is not used, and a node with a long name gets the path of a symbolic link to its directory.
+/// The path is short enough to hold a Unix socket with a 20-byte name. To ensure this, the test name is truncated, a
+/// very long target directory is not used, and a node with a long name gets the path of a symbolic link to its
+/// directory.
 ///
 /// # Errors
-/// The directory cannot be made; `is_noscope` on a thread that belongs to no test, after the end of the scope, and in a
-/// node that has not entered.
+/// Fails if the directory cannot be created. Fails with `is_noscope` on a thread that belongs to no test, after the
+/// scope has ended, and in a node that has not called `peer::node::enter`.
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -268,13 +274,14 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
     checked("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
 }
 
-/// Leases a free port until the current scope ends: no other call on this machine, in any process or node, returns it.
+/// Leases a free port until the current scope ends. During the lease, no other call of this function on this machine
+/// returns that port, in any process or node.
 ///
-/// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is not bound, so that
-/// a node can listen on it, also after a [`restart`](crate::Peer::restart). It is free for TCP and UDP at every address
-/// of this machine, and below the kernel's range for outgoing connections (`ip_local_port_range`) unless that
-/// leaves too few. A lease ends with its process, so a lease of a node ends with the node. If a port must survive a
-/// restart, lease it in the origin.
+/// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is left unbound, so
+/// that a node can listen on it, even after a [`restart`](crate::Peer::restart). The port is free for TCP and UDP on
+/// every address of this machine. It lies below the kernel's range for outgoing connections (`ip_local_port_range`),
+/// unless too few ports lie there. A lease ends when the process that took it exits, so a node's lease ends with the
+/// node. If a port must survive a restart, lease it in the origin.
 ///
 /// A process that does not use this crate may take the port. A server that can listen on port 0 and report its port
 /// needs no lease.
@@ -297,8 +304,8 @@ pub fn free_port() -> Result<u16, Error> {
     checked("free_port")?.resources().ports.lease()
 }
 
-/// Sends `message` to the mailbox `name` of the root scope of a node of this build. The console reports a dropped
-/// message.
+/// Sends `message` to the mailbox `name` in the root scope of a node that runs this build. If the message is dropped,
+/// the console says so.
 pub(crate) fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     let to = Target::Address { home, table: ROOT, name: name.to_owned() };
     send(Message::new(to, Encoding::Postcard, message));
@@ -311,8 +318,8 @@ fn send(message: Result<Message, String>) {
 }
 
 impl<T: Serialize> Address<T> {
-    /// Sends `message` to the mailbox, wherever it is: in this process, in a peer of it, in its origin, or in
-    /// another peer of that origin. If the message is dropped, the console says so.
+    /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its origin, or in another
+    /// peer of that origin. If the message is dropped, the console says so.
     ///
     /// See [`Mailbox`](crate::Mailbox) for an example.
     pub fn send(&self, message: impl Borrow<T>) {

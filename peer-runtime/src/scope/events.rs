@@ -55,7 +55,7 @@ impl PeerEvents for Scope {
                     #[expect(clippy::disallowed_methods, reason = "the program exits with its linked peer")]
                     std::process::exit(1);
                 };
-                // Only the first line: the report of a test describes all its peers anyway.
+                // Pass on only the first line, because the test's report describes all its peers anyway.
                 listener(report.lines().next().unwrap_or_default().to_owned());
             }
             PeerEvent::Down { node, reason, output, observations } => {

@@ -13,19 +13,19 @@ use crate::diag::foreign::client_errors;
 use crate::util::io_thread;
 use crate::util::timeouts::{Deadline, display};
 
-/// `eventually`: from the first attempt to the second, and the longest interval between two attempts.
+/// The pause after the first attempt, and the longest pause between two attempts.
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The result of an attempt that the deadline has ended.
-/// An attempt that takes less time has not waited for a request that hangs.
+/// An attempt that finishes within this time is assumed not to have waited for a hanging request.
 const QUICK: Duration = Duration::from_millis(150);
 
+/// The result recorded for an attempt that the deadline interrupted.
 const UNFINISHED: &str = "it did not finish";
 
-/// Calls `look` until it returns `true`, `Some` or `Ok`, at most for `limit`, which can be
-/// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to
-/// 100 ms.
+/// Calls `look` repeatedly until it returns `true`, `Some` or `Ok`, or until `limit` has passed. The limit can be
+/// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to 100
+/// ms.
 ///
 /// Use it for a condition that no event reports, such as a log that catches up. Calls, mailboxes and barriers need no
 /// polling. The timeline of a failed test shows the attempts. OTP has no such function.

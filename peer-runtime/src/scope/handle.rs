@@ -1,4 +1,4 @@
-//! The scope itself: it owns the resources of a test or a program, and ends them.
+//! The `Scope` type, which owns the resources of a test or a program and releases them when it ends.
 
 use std::fmt;
 use std::io;
@@ -35,24 +35,26 @@ use crate::util::mutex::Mutex;
 use crate::util::name;
 use crate::util::timeouts::{Deadline, UNLIMITED};
 
-/// The end of a scope: until every linked peer is gone, in addition to the longest shutdown policy.
+/// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
+/// shutdown policies.
 const SCOPE_END: Duration = Duration::from_secs(10);
 
 /// How many bytes of comments a test keeps.
 const COMMENTS: usize = 1 << 20;
-/// How many bands a test keeps, the newest ones.
+/// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The oldest are dropped first.
 const BANDS: usize = 2_000;
 
 /// The name and the content of a file for the bundle.
 pub(crate) type Attachment = (String, Arc<[u8]>);
 
-/// Receives the report of a linked peer with `PeerDown::Crash` that went down.
+/// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 
 /// Owns the resources of a test or a program: its linked peers, mailboxes, console, directory and ports.
 ///
-/// Each test has a scope on its own thread, and a `#[peer_test]` also on all threads of its runtime. On any other thread,
-/// [`enter`](Self::enter) it. A program that is not a test has one scope, which ends with the program.
+/// Each test has a scope, which is current on the test's own thread. For a `#[peer_test]`, it is also current on all
+/// threads of the test's runtime. On any other thread, call [`enter`](Self::enter). A program that is not a test has
+/// one scope, which ends with the program.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -77,13 +79,13 @@ pub(super) struct Shared {
     pub(super) console: Arc<Console>,
     /// Why the scope ended; set when it ends.
     pub(super) ended: OnceLock<String>,
-    /// `None` in the scope of a program.
+    /// Notifies the test when a linked peer goes down. `None` in the scope of a program.
     pub(super) listener: Option<Listener>,
     pub(super) leaks: Mutex<Vec<Leak>>,
     pub(super) incidents: Incidents,
     caveats: Arc<Caveats>,
     consumers: Arc<Consumers>,
-    /// The scopes of the groups around it, whose peers it may use.
+    /// The scopes of the enclosing groups. This scope may use their peers.
     outer: Vec<Scope>,
     comments: Mutex<BoundedLog<String>>,
     bands: Mutex<BoundedLog<FaultBand>>,
@@ -97,13 +99,13 @@ pub(super) struct Shared {
 impl Scope {
     pub(super) fn of_program() -> Self {
         let mailboxes = Arc::clone(route::root());
-        // Without an owner, the directory has the name of the executable.
+        // With no owner name given, the directory is named after the executable.
         let (console, resources) = (Console::of_program(), Resources::new(None));
         Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new())
     }
 
-    /// The scope of the test `name`. `outer` are the scopes of the groups around it, the outermost first. `show`
-    /// receives the output at once; without it, the scope keeps the output.
+    /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
+    /// `show` is given, it receives the output live; otherwise the scope only logs the output.
     pub(crate) fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name));
         Self::new(name, route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
@@ -147,12 +149,12 @@ impl Scope {
         &self.0.name
     }
 
-    /// The path of its test or group, with the crate.
+    /// Returns the path of the scope's test or group, including the crate name.
     pub(super) fn path(&self) -> String {
         format!("{}::{}", name::of_program(&name::own_path()), self.0.name)
     }
 
-    /// The number of the scope, which no other scope of this process has.
+    /// Returns the id of the scope, which is unique within this process.
     pub(crate) fn id(&self) -> u64 {
         self.0.mailboxes.id()
     }
@@ -168,10 +170,11 @@ impl Scope {
         origin::start(options, Arc::new(self.clone()), linked)
     }
 
-    /// Refuses an operation after the end of the scope, and in a node that has not entered.
+    /// Returns an error if the scope has ended, or if this process is a node that has not called `peer::node::enter`.
     pub(super) fn check(&self, operation: impl Into<Operation>) -> Result<(), Error> {
         if node::has_not_entered() {
-            // Otherwise, a test that starts its own executable behind a prefix would start itself for ever.
+            // Without this check, a test that starts its own executable through a prefix command would start itself
+            // recursively forever.
             let what = "this process was started as a node but has not entered";
             let hint = "make `let _node = peer::node::enter();` the first line of its main";
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
@@ -186,7 +189,8 @@ impl Scope {
 
     /// Every peer that was started in the scope, in its current state.
     pub(crate) fn peers(&self) -> Vec<Snapshot> {
-        // The peers must not be locked here: an arrival at a barrier locks the barriers first, and then the peers.
+        // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers
+        // first and then the peers, so the reverse order could deadlock.
         let with_waits = |peer: Snapshot| {
             let waits = self.0.barriers.waits_of(peer.name());
             peer.at_barriers(waits)
@@ -203,7 +207,7 @@ impl Scope {
         &self.0.network
     }
 
-    /// Returns a function that ends the test, or prints a note in a program.
+    /// Returns a callback for when the network is lost. In a test, it ends the test; in a program, it prints a note.
     pub(crate) fn on_network_lost(&self) -> impl FnOnce(String) + Send + use<> {
         let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
         move |report| match listener {
@@ -216,12 +220,12 @@ impl Scope {
         &self.0.barriers
     }
 
-    /// The scopes of the groups around it, the outermost first.
+    /// Returns the scopes of the enclosing groups, outermost first.
     pub(crate) fn outer(&self) -> &[Self] {
         &self.0.outer
     }
 
-    /// This scope, and those of the groups around it.
+    /// Iterates over this scope and the scopes of the enclosing groups.
     pub(crate) fn and_outer(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(self.outer())
     }
@@ -231,29 +235,29 @@ impl Scope {
         self.0.console.since()
     }
 
-    /// The unexpected exits of its peers, and the panics that callers received.
+    /// Returns the record of unexpected peer exits, and of panics that callers received as errors.
     pub(crate) fn incidents(&self) -> &Incidents {
         &self.0.incidents
     }
 
-    /// What makes a pass prove less than it seems to.
+    /// Returns the caveats: reasons why a passing test proves less than it appears to.
     pub(crate) fn caveats(&self) -> &Arc<Caveats> {
         &self.0.caveats
     }
 
-    /// Its history operations and cleanups in progress.
+    /// Returns the tracker of the scope's history operations and cleanups that are in progress.
     pub(crate) fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }
 
-    /// The panics that its peers printed, except those that a caller received as an error.
+    /// Returns the panics that the scope's peers printed, except those that a caller received as an error.
     pub(crate) fn unknown_panics(&self) -> Vec<PrintedPanic> {
         let mut panics = self.printed_panics();
         self.0.incidents.retain_unknown(&mut panics);
         panics
     }
 
-    /// The panics that its peers printed.
+    /// Returns all panics that the scope's peers printed.
     pub(crate) fn printed_panics(&self) -> Vec<PrintedPanic> {
         self.0.console.panics()
     }
@@ -274,8 +278,8 @@ impl Scope {
         self.0.resources.priv_dir.made()
     }
 
-    /// Removes the directory if the test `passed`. Returns its path if it is kept. Call it after the end of the peers.
-    /// While survivors need the directory, it stays in any case.
+    /// Removes the scope's directory if the test `passed`, and returns its path if it is kept. Call this after the
+    /// peers have ended. The directory is never removed while surviving peers need it.
     pub(crate) fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         let own = &self.0.resources.priv_dir;
         if !self.is_needed() {
@@ -287,22 +291,22 @@ impl Scope {
         Ok(own.made().filter(|_| own.is_kept()))
     }
 
-    /// Whether a peer that survives the scope runs, or can be restarted.
+    /// Returns whether a peer that survives the scope is still running or can be restarted.
     pub(crate) fn is_needed(&self) -> bool {
         self.0.peers.survivors().iter().any(|peer| peer.is_held || !peer.current.life.is_down())
     }
 
-    /// Whether some of its files may be on other hosts.
+    /// Returns whether the scope may have files on other hosts.
     pub(crate) fn has_other_hosts(&self) -> bool {
         !self.0.peers.stays().is_empty()
     }
 
-    /// Like [`clear`](Self::clear), whatever survives.
+    /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
     pub(crate) fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let stays = self.0.peers.stays();
-        // Without such a peer, this would only choose a name.
+        // If no peer ran on another host, `plan` would only choose a directory name that is never used.
         let here = if stays.is_empty() { None } else { own.plan() };
         let keeps = (!passed || own.is_kept()) && stays.iter().any(Stay::has_own_dir);
         let there: Vec<_> =
@@ -310,7 +314,7 @@ impl Scope {
         Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
     }
 
-    /// Takes the processes that its peers leaked.
+    /// Removes and returns the records of processes that the scope's peers leaked.
     pub(crate) fn leaks(&self) -> Vec<Leak> {
         std::mem::take(&mut *self.0.leaks.lock())
     }
@@ -328,7 +332,7 @@ impl Scope {
         comments
     }
 
-    /// What the test itself has printed and tried.
+    /// Returns the record of the test's own output and of its `eventually` attempts.
     pub(crate) fn lane(&self) -> &Lane {
         &self.0.lane
     }
@@ -337,7 +341,7 @@ impl Scope {
         self.0.bands.lock().push(band.clone(), 1);
     }
 
-    /// Its bands and those of its groups since it began, oldest first.
+    /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
     pub(crate) fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.and_outer() {
@@ -358,52 +362,53 @@ impl Scope {
         self.0.attachments.lock().clone()
     }
 
-    /// Keeps a panic of a thread of this scope. Returns false if the panic must be printed.
+    /// Records a panic from a thread of this scope, for the report. Returns false if the caller must print the panic.
     pub(super) fn take_panic(&self, record: &Record, prints_if_live: bool) -> bool {
         let is_printed = prints_if_live && self.0.console.is_live();
         self.0.panics.add(record, is_printed) && !is_printed
     }
 
-    /// The output of its peers and of those of `others`, and its own panics, sorted by time. After the `last` call,
-    /// panics are printed.
+    /// Returns the output of the peers of this scope and of `others`, and this scope's own panics, sorted by time.
+    /// After a call with `last` set, further panics are printed instead of recorded.
     pub(crate) fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.panics.take(last));
-        // Stable: lines of the same time stay in their order.
+        // The sort is stable, so lines with the same timestamp keep their order.
         lines.sort_by_key(|line| line.at);
         lines
     }
 
-    /// Waits until the linked peers that have begun to end are gone, so that its incidents are complete.
+    /// Waits until all linked peers that have begun to exit are gone, so that the scope's incidents are complete.
     pub(crate) async fn finish_crashes(&self) {
         for peer in self.0.peers.ending().await {
             peer.life.wait_gone().await;
         }
     }
 
-    /// Ends the scope: stops all linked peers as their policies say, and waits until they are gone. Resumes the other
-    /// peers.
+    /// Ends the scope: stops all linked peers according to their shutdown policies, and waits until they are gone. Any
+    /// other peers that are paused are resumed.
     pub(crate) async fn end(&self, why: &str) {
         self.end_before(why, Box::pin(std::future::pending())).await;
     }
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        // In this order: a peer that is down already is not asked, so its end must not count as later.
+        // Query the peers before taking the time. A peer that is already down is not queried, so its exit must not be
+        // dated after `since`.
         let (ending, since) = (self.0.peers.ending(), Instant::now());
         let ending = tokio::select! {
             biased;
-            // A crash that has begun by now is not a consequence of this end.
+            // A crash that has already begun was not caused by the end of the scope.
             ending = ending => ending,
             () = &mut too_late => {
                 too_late = Box::pin(std::future::ready(()));
                 Vec::new()
             }
         };
-        // Nor is the crash of a peer that survives it.
+        // The end of the scope also does not cause the crash of a peer that survives the scope.
         let innocent = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
         self.0.incidents.end(since, innocent.map(|peer| Arc::clone(&peer.identity.name)).collect());
-        // The first reason counts.
+        // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
         self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
@@ -417,14 +422,15 @@ impl Scope {
         }
     }
 
-    /// Stops these peers as their policies say, and kills those that are not gone when `too_late` completes.
+    /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
+    /// completes.
     pub(super) async fn stop(&self, peers: Vec<Peer>, too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
         let longest =
             peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
         let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
         peers.iter().for_each(|peer| peer.current().life.end_with_scope());
         let in_order = async {
-            // A start that takes longer fails, since the scope has ended.
+            // Wait for starts in progress. Any start that outlasts the deadline fails, because the scope has ended.
             self.0.peers.started().await;
             all_gone(&peers).await;
         };
@@ -449,12 +455,13 @@ async fn all_gone(peers: &[Peer]) {
     }
 }
 
-/// Ends the hosts that were made for these peers, all at once. Peers that still run need theirs.
+/// Concurrently removes the hosts that were created for these peers. Do not pass running peers, which still need their
+/// hosts.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
     let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.stay().is_some());
     let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(origin::remove_host(peer))).collect();
     for left in leaving {
-        let _ = left.await; // A task that panicked has left nothing to wait for.
+        let _ = left.await; // If the task panicked, there is nothing left to wait for.
     }
 }
 

@@ -12,7 +12,7 @@ use crate::util::mutex::Mutex;
 
 /// How many received panics are kept.
 const PANICS: usize = 256;
-/// How many unknown crashes of unlinked peers are kept.
+/// The maximum number of unobserved crashes of unlinked peers that are kept.
 const UNLINKED: usize = 64;
 
 #[derive(Default)]
@@ -20,13 +20,14 @@ pub(crate) struct Incidents(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The exits that no report has dealt with.
+    /// The unexpected exits that no report has covered yet.
     exits: Vec<Arc<UnexpectedExit>>,
-    /// The crashes of the peers that are not linked. They fail no test.
+    /// The crashes of unlinked peers. These crashes do not fail a test.
     unlinked: Vec<Arc<UnexpectedExit>>,
     /// When the scope began to stop its peers.
     ended: Option<Instant>,
-    /// When its test had ended, and the peers that were ending by then. The others may exit because of that end.
+    /// When the scope's test ended, and the peers that were already exiting at that time. Any other peer may exit
+    /// merely because the test ended.
     late: Option<(Instant, Vec<Arc<str>>)>,
     /// The panics that a caller received as an error: the node and the location of each.
     received_panics: Vec<(String, String)>,
@@ -39,7 +40,7 @@ impl State {
 }
 
 impl Incidents {
-    /// The scope has been ending `since` this time. These peers had begun to end before.
+    /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then.
     pub(super) fn end(&self, since: Instant, ending: Vec<Arc<str>>) {
         let mut state = self.0.lock();
         state.ended.get_or_insert_with(Instant::now);
@@ -48,7 +49,7 @@ impl Incidents {
 
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
-        // A test may crash its nodes thousands of times.
+        // Drop irrelevant exits before the list grows, because a test may crash its nodes thousands of times.
         if state.exits.len() == state.exits.capacity() {
             let (now, is_moot) = (Instant::now(), |verdict| matches!(verdict, Verdict::Expected | Verdict::NoCrash));
             state.exits.retain(|exit| exit.may_explain(now) || !is_moot(exit.verdict(false, Crashes::Fail)));
@@ -63,13 +64,13 @@ impl Incidents {
         self.0.lock().unlinked = unknown;
     }
 
-    /// The crashes of unlinked peers that no test has learned of, also those before a restart.
+    /// Returns the crashes of unlinked peers that no test has observed, including crashes before a restart.
     pub(crate) fn unknown_unlinked_crashes(&self) -> Vec<Arc<UnexpectedExit>> {
         let is_unknown = |exit: &&Arc<UnexpectedExit>| exit.verdict(false, Crashes::Fail) == Verdict::Fails;
         self.0.lock().unlinked.iter().filter(is_unknown).cloned().collect()
     }
 
-    /// Whether the scope was ending already when the peer `node` began to end, `at` this time.
+    /// Returns whether the scope was already ending at time `at`, when the peer `node` began to exit.
     pub(super) fn is_late(&self, node: &str, at: Instant) -> bool {
         self.0.lock().is_late(node, at)
     }
@@ -81,25 +82,26 @@ impl Incidents {
         }
     }
 
-    /// Removes the panics that a caller received as an error, and those after the beginning of the scope's end.
+    /// Removes from `panics` those that a caller received as an error, and those printed after the scope began to end.
     pub(crate) fn retain_unknown(&self, panics: &mut Vec<PrintedPanic>) {
         let state = self.0.lock();
         let mut received = state.received_panics.clone();
         panics.retain(|panic| {
             let is_it = |(node, location): &(String, String)| *node == panic.node && *location == panic.location;
             let at = received.iter().position(is_it);
-            // Each of them was printed once.
+            // Each received panic was printed once, so it cancels only one printed panic.
             at.map(|at| received.swap_remove(at));
             at.is_none() && state.ended.is_none_or(|ended| panic.at <= ended)
         });
     }
 
-    /// The unexpected exits of linked peers, in the order of their reports.
+    /// Returns the unexpected exits of linked peers, in the order in which they were reported.
     pub(crate) fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
         self.0.lock().exits.clone()
     }
 
-    /// The exits that have this verdict now, oldest first. Peers without a policy of their own have `default`.
+    /// Returns the exits that currently have this verdict, oldest first. `default` is the crash policy for peers that
+    /// have none of their own.
     pub(crate) fn judged(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
         let state = self.0.lock();
         let has_it = |exit: &&Arc<UnexpectedExit>| exit.verdict(state.is_late(&exit.node, exit.at), default) == verdict;
@@ -108,7 +110,7 @@ impl Incidents {
         exits
     }
 
-    /// Like [`judged`](Self::judged), for a caller that reports these exits. No later report repeats them.
+    /// Like [`judged`](Self::judged), but also removes the exits, so that no later report repeats them.
     pub(crate) fn take(&self, verdict: Verdict, default: Crashes) -> Vec<Arc<UnexpectedExit>> {
         let exits = self.judged(verdict, default);
         let taken: HashSet<_> = exits.iter().map(Arc::as_ptr).collect();

@@ -1,4 +1,4 @@
-//! What a test itself did: the lines that it printed, and its attempts in `eventually`. A bundle shows them.
+//! Records a test's own activity for its bundle: the lines that it printed, and its attempts in `eventually`.
 
 #![cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
 
@@ -10,13 +10,13 @@ use crate::util::bounded_log::BoundedLog;
 use crate::util::mutex::Mutex;
 use crate::util::truncate;
 
-/// How much memory the newest lines take, in bytes.
+/// The memory limit for recorded lines, in bytes. The oldest lines are dropped first.
 const OUTPUT: usize = 1 << 20;
-/// The rest of a longer line is left out.
+/// The maximum length of a recorded line, in bytes. Longer lines are truncated.
 const LONGEST_LINE: usize = 16 << 10;
-/// How many series of equal attempts are kept, the newest ones.
+/// The maximum number of recorded series of attempts with equal results. The oldest are dropped first.
 const SERIES: usize = 500;
-/// The rest of a longer result of an attempt is left out.
+/// The maximum length of an attempt's recorded result. Longer results are truncated.
 const LONGEST_RESULT: usize = 1 << 10;
 
 #[derive(Clone, Debug)]
@@ -36,15 +36,15 @@ pub(crate) enum Entry {
 /// Consecutive attempts of one call of `eventually` that had the same result.
 #[derive(Clone, Debug)]
 pub(crate) struct Attempts {
-    /// Distinguishes the calls that run at the same time.
+    /// Identifies the `eventually` call, to tell concurrent calls apart.
     pub(super) call: u64,
     pub(crate) location: &'static Location<'static>,
-    /// The numbers of the first and the last one, from 1.
+    /// The numbers of the first and the last attempt in the series, starting at 1.
     pub(crate) first: u32,
     pub(crate) last: u32,
     pub(crate) begun: Instant,
     pub(crate) ended: Instant,
-    /// Why they failed. `None` for a success.
+    /// Why the attempts failed, or `None` for a successful attempt.
     pub(crate) failure: Option<String>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Lane {
 
 struct Output {
     lines: BoundedLog<(Instant, String)>,
-    /// The beginning of an unfinished line.
+    /// The unfinished last line, and when it began.
     partial: Option<(Instant, Vec<u8>)>,
 }
 
@@ -68,7 +68,7 @@ impl Default for Output {
 }
 
 impl Lane {
-    /// Takes output of the test.
+    /// Records output that the test printed.
     pub(super) fn printed(&self, bytes: &[u8]) {
         let mut output = self.output.lock();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -85,7 +85,7 @@ impl Lane {
         }
     }
 
-    /// Adds an attempt, or extends the series of its call if the result is the same.
+    /// Records an attempt. If the previous attempt of the same call had the same result, extends that series instead.
     pub(super) fn tried(&self, mut attempt: Attempts) {
         attempt.failure = attempt.failure.map(|text| truncate::start(&text, LONGEST_RESULT).to_owned());
         let mut all = self.attempts.lock();
@@ -100,12 +100,12 @@ impl Lane {
         all.push_back(attempt);
     }
 
-    /// Notes that a call of `eventually` has given up, although its last attempts waited for nothing.
+    /// Records that an `eventually` call has given up, and that its last attempts did not wait for a hanging request.
     pub(super) fn stop_polling(&self) {
         *self.polled_until.lock() = Some(Instant::now());
     }
 
-    /// When that happened last.
+    /// Returns when `stop_polling` was last called.
     pub(crate) fn polled_until(&self) -> Option<Instant> {
         *self.polled_until.lock()
     }

@@ -1,4 +1,4 @@
-//! The nodes of a test, and the starts that follow Common Test's conventions.
+//! The nodes of a test, and functions that start and name peers by Common Test's conventions.
 
 use std::future::{Future, poll_fn};
 use std::ops::Deref;
@@ -40,10 +40,11 @@ impl Nodes {
 }
 
 impl Nodes {
-    /// Calls `function` on all nodes at once. The results are in the order of the nodes. OTP has `erpc:multicall`.
+    /// Calls `function` on all nodes concurrently, and returns the results in node order. Corresponds to OTP's
+    /// `erpc:multicall`.
     ///
     /// # Errors
-    /// The error of the first node, in this order, whose call fails; see [`Peer::call`].
+    /// If any call fails, returns the error of the first such node, in node order. See [`Peer::call`].
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -74,7 +75,7 @@ impl Nodes {
         self.try_call_all_within(CALL, function, args).await
     }
 
-    /// Does what [`call_all`](Self::call_all) does, with this time limit in place of 5 s.
+    /// Like [`call_all`](Self::call_all), but with the given timeout instead of 5 s.
     ///
     /// # Errors
     /// The same as `call_all`.
@@ -91,7 +92,7 @@ impl Nodes {
         self.try_call_all_within(timeout, function, args).await.into_iter().collect()
     }
 
-    /// Does what [`try_call_all`](Self::try_call_all) does, with this time limit in place of 5 s.
+    /// Like [`try_call_all`](Self::try_call_all), but with the given timeout instead of 5 s.
     pub async fn try_call_all_within<F, A, M>(
         &self,
         timeout: Duration,
@@ -154,8 +155,8 @@ pub fn ct_peer(path: &str, options: impl Into<StartOptions>) -> Start {
     start_link(options)
 }
 
-/// Implements `ct_peer_name!()`: a name after the function at `path`. If another function is the running test, the name
-/// is after that test.
+/// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that function is not part
+/// of the running test, the name is derived from the test instead.
 pub fn ct_peer_name(path: &str) -> String {
     let is_within =
         |test: &String| path.strip_prefix(test).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
@@ -163,7 +164,7 @@ pub fn ct_peer_name(path: &str) -> String {
     name::from_function(&test.filter(|test| !is_within(test)).unwrap_or_else(|| path.to_owned()))
 }
 
-/// Implements `ct_peer_name!("case")`: a name after the function `case` of `module`.
+/// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in `module`.
 pub fn ct_peer_name_of(module: &str, case: impl AsRef<str>) -> String {
     name::from_function(&format!("{module}::{}", case.as_ref()))
 }

@@ -1,4 +1,5 @@
-//! Panics on the threads of a test. They are kept for its report, and not printed where they happen.
+//! Records the panics on a test's threads, so that they appear in the test's report instead of being printed
+//! immediately.
 
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use crate::util::bounded_log::BoundedLog;
 use crate::util::mutex::Mutex;
 use crate::util::truncate;
 
-/// How many panics are kept: code that catches its panics may have any number of them.
+/// The maximum number of panics kept. Code that catches its panics can produce any number of them.
 const KEPT: usize = 256;
 
 #[derive(Clone, Debug)]
@@ -27,7 +28,7 @@ pub(crate) struct Panicked {
     is_printed: bool,
 }
 
-/// The panics of a scope, until they are reported.
+/// Holds the panics of a scope until they are reported.
 pub(crate) struct Panics {
     since: Instant,
     state: Mutex<State>,
@@ -47,7 +48,7 @@ impl Panics {
         Self { since: Instant::now(), state: Mutex::new(state) }
     }
 
-    /// Keeps a panic. Returns false if the report is written already.
+    /// Records a panic. Returns false if the report has already been written.
     pub(super) fn add(&self, record: &Record, is_printed: bool) -> bool {
         let thread = std::thread::current();
         let mut panicked = Panicked {
@@ -75,12 +76,13 @@ impl Panics {
         self.state.lock().skip.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Takes the reason of the first skip, whose payload another thread may have caught.
+    /// Takes the reason given for the first skip. It is stored here because another thread may have caught the skip's
+    /// panic payload.
     pub(crate) fn take_skip(&self) -> Option<String> {
         self.state.lock().skip.take()
     }
 
-    /// The newest panic with this message, preferably one of the calling thread.
+    /// Returns the newest panic with this message, preferring panics of the calling thread.
     pub(crate) fn find(&self, message: &str) -> Option<Panicked> {
         let own = std::thread::current().id();
         let state = self.state.lock();
@@ -94,7 +96,8 @@ impl Panics {
         }
     }
 
-    /// Takes the kept panics, and returns the unprinted ones as lines. After the `last` call, no panic is kept.
+    /// Removes the recorded panics, and returns as lines those that were not printed yet. After a call with `last` set,
+    /// no further panics are recorded.
     pub(super) fn take(&self, last: bool) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();

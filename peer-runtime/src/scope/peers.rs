@@ -10,7 +10,7 @@ use crate::process::host::Stay;
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 
-/// How many peers that are down are kept for a report.
+/// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
 
 pub(super) struct Peers {
@@ -24,7 +24,7 @@ pub(super) struct Peers {
 struct Entry {
     peer: Peer,
     is_linked: bool,
-    /// Whether the end of the scope leaves it running.
+    /// Whether the peer keeps running after the scope ends.
     survives: bool,
 }
 
@@ -68,11 +68,12 @@ impl Peers {
     }
 
     pub(super) async fn started(&self) {
-        // Fails only without a sender, which `self` has.
+        // `wait_for` fails only if the sender is dropped, and `self` owns the sender.
         let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
     }
 
-    /// Adds a peer, unless `check` finds that the scope has ended. One that survives the scope can still restart then.
+    /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope may restart even
+    /// after the scope has ended.
     pub(super) fn add(
         &self,
         peer: &Peer,
@@ -81,7 +82,8 @@ impl Peers {
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
         let known = entries.iter().find(|known| known.peer.is(peer));
-        // Under the lock: either the end of the scope finds the peer, or this check finds that the scope has ended.
+        // Check while holding the lock, so that either the ending scope finds this peer, or this check sees that the
+        // scope has ended.
         if !known.is_some_and(|known| known.survives) {
             check()?;
         }
@@ -101,14 +103,15 @@ impl Peers {
         Ok(())
     }
 
-    /// Completes when the scope ends. Never completes for a peer that has survived that end, and restarts.
+    /// Returns a future that completes when the scope ends. If the scope has already ended and has survivors, the
+    /// future never completes, so that a survivor can restart.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
         async move { if is_survivor { std::future::pending().await } else { io_thread::is_set(&mut has_ended).await } }
     }
 
-    /// Lets the linked peers survive to which a handle still exists, and returns them.
+    /// Marks as survivors the linked peers that still have a handle outside the scope, and returns them.
     pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
         let held = entries.iter_mut().filter(|entry| !entry.survives && entry.is_held());
@@ -133,7 +136,7 @@ impl Peers {
         self.entries.lock().iter().map(Entry::process).collect()
     }
 
-    /// Ends the scope with `close`, and returns the peers that end with it and the others.
+    /// Ends the scope by calling `close`. Returns the peers that end with the scope, and the peers that survive it.
     pub(super) fn close(&self, close: impl FnOnce()) -> (Vec<Peer>, Vec<Peer>) {
         let entries = self.entries.lock();
         close();
@@ -147,10 +150,10 @@ impl Peers {
         self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
     }
 
-    /// The nodes of a test by rank, and then the other peers in the order of their starts.
+    /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in start order.
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
         let mut all: Vec<_> = self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect();
-        // Labels differ only in their numbers, and a shorter number is smaller.
+        // Labels differ only in their numbers, so sorting by length and then by text gives numeric order.
         all.sort_by_key(|peer| peer.id().label.map_or((usize::MAX, None), |label| (label.len(), Some(label))));
         all
     }
@@ -159,7 +162,7 @@ impl Peers {
         self.entries.lock().iter().map(|entry| entry.peer.clone()).collect()
     }
 
-    /// The stays of its peers on other hosts.
+    /// Returns the `Stay` of each peer that was started on another host.
     pub(super) fn stays(&self) -> Vec<Stay> {
         self.entries.lock().iter().filter_map(|entry| entry.peer.current().identity.stay()).collect()
     }
@@ -176,7 +179,8 @@ impl Peers {
             .collect()
     }
 
-    /// The linked peers that had begun to end by themselves. Asks them at once, and completes when their processes have exited.
+    /// Finds the linked peers that have already begun to exit by themselves. The peers are queried immediately; the
+    /// future completes once the processes of the exiting peers are gone.
     pub(super) fn ending(&self) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
         let asked: Vec<_> = self.linked().into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
         async {

@@ -1,4 +1,5 @@
-//! The panics that peers print. They happen in tasks, threads and programs, where no call returns them.
+//! Detects panics in the output of peers. A panic in a task, a thread or a program is only printed, because no call
+//! returns it.
 
 use std::fmt;
 use std::time::Instant;
@@ -6,7 +7,7 @@ use std::time::Instant;
 use crate::diag::panic::printed_location;
 use crate::util::truncate;
 
-/// How many panics are kept: a peer that catches its panics may print any number of them.
+/// The maximum number of panics kept. A peer that catches its panics can print any number of them.
 const KEPT: usize = 256;
 
 /// The longest message that is kept, in bytes.
@@ -31,12 +32,13 @@ impl fmt::Display for PrintedPanic {
     }
 }
 
-/// The first panics of a scope.
+/// The panics printed in a scope. Only the first `KEPT` are stored.
 #[derive(Default)]
 pub(super) struct PrintedPanics(Vec<PrintedPanic>);
 
 impl PrintedPanics {
-    /// Checks a line that `node` printed for a panic, or for the message of the last one.
+    /// Checks whether a line that `node` printed starts a panic report, or is the message of that node's previous
+    /// panic.
     pub(super) fn line(&mut self, node: &str, line: &[u8]) {
         let text = String::from_utf8_lossy;
         if let Some(panic) = self.0.iter_mut().rev().find(|panic| panic.message.is_none() && panic.node == node) {

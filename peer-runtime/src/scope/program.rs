@@ -1,4 +1,4 @@
-//! The directory of a program, which is removed when the program exits.
+//! Cleanup of a program's scope: the program's directory is removed when the program exits.
 
 use std::sync::{Arc, OnceLock};
 
@@ -8,17 +8,17 @@ use crate::os;
 use crate::resources::Resources;
 use crate::util::mutex::Mutex;
 
-/// The pid of the process that owns the directory, its resources and its console.
+/// The pid of the process that owns the directory, and that process's resources and console.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Console>)> = OnceLock::new();
 
-/// What ends the scope of the program.
+/// How the program's scope is ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// Its exit. The keeper ends the peers.
+    /// The program simply exits, and the keeper ends the peers.
     Exit,
-    /// The harness: at the exit, it stops the peers, reports their crashes and removes the directory.
+    /// When the program exits, the harness stops the peers, reports their crashes and removes the directory.
     Harness,
-    /// The harness is doing that.
+    /// The harness has begun to end the scope.
     HarnessBegun { has_crash: bool },
 }
 
@@ -33,7 +33,8 @@ pub(super) fn is_ended_by_harness() -> bool {
     *END.lock() != End::Exit
 }
 
-/// Runs `end` if the harness is to end the scope of the program. Returns whether a peer with `PeerDown::Crash` went down meanwhile.
+/// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
+/// `PeerDown::Crash` went down while `end` ran.
 pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
     if replace(End::Harness, End::HarnessBegun { has_crash: false }) {
         end();
@@ -41,7 +42,8 @@ pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
     *END.lock() == End::HarnessBegun { has_crash: true }
 }
 
-/// Whether the I/O thread may call `exit` for a peer that went down. It must not block there while the harness needs it.
+/// Returns whether the I/O thread may call `exit` because a peer went down. It may not once the harness is ending the
+/// scope: the thread would block in `exit` while the harness needs it.
 pub(super) fn may_exit_after_crash() -> bool {
     let mut end = END.lock();
     *end = if matches!(*end, End::HarnessBegun { .. }) { End::HarnessBegun { has_crash: true } } else { End::Exit };
@@ -57,7 +59,8 @@ fn replace(old: End, new: End) -> bool {
     is_old
 }
 
-/// Runs before each use of the program's resources. In a node, the origin has chosen the directory, and removes it.
+/// Prepares the program's resources; called before each use of them. If the program is a node, its origin chooses and
+/// removes the directory.
 pub(super) fn prepare(resources: &Arc<Resources>, console: &Arc<Console>) {
     if let Some(given) = node::directory() {
         resources.priv_dir.give(given);
@@ -70,7 +73,7 @@ pub(super) fn prepare(resources: &Arc<Resources>, console: &Arc<Console>) {
 
 extern "C" fn remove() {
     let Some((pid, resources, console)) = PROGRAM.get() else { return };
-    // A forked child must not remove it.
+    // A forked child must not remove its parent's directory.
     if *pid == std::process::id() && !is_ended_by_harness() {
         match resources.priv_dir.end(false) {
             Ok(None) => {}

@@ -8,7 +8,7 @@ use crate::origin::{self, Handle, Peer};
 use crate::os;
 use crate::util::mutex::Mutex;
 
-/// The mailboxes and the peers of this process, as long as they are in use.
+/// Weak references to all mailbox tables and peers of this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
 static PEERS: Mutex<Vec<Weak<Handle>>> = Mutex::new(Vec::new());
 
@@ -35,7 +35,7 @@ pub(super) fn add_peer(peer: &Peer) {
     }
 }
 
-/// Delivers a message that arrived at the owner of `mailboxes`. The error says why it was dropped.
+/// Delivers a message that was sent to the scope that owns `mailboxes`. The error says why the message was dropped.
 pub(super) fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), String> {
     match &message.to {
         Target::Name(_) => mailboxes.put(message),
@@ -44,7 +44,7 @@ pub(super) fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), Str
     }
 }
 
-/// Sends a message to an address; a `patient` sender may have to wait. The error says why it was dropped.
+/// Sends a message to an address. If `patient` is true, the call may block. The error says why the message was dropped.
 pub(super) fn send(message: Message, patient: bool) -> Result<(), String> {
     let Target::Address { home: its_home, table, name } = &message.to else {
         return Err("dropped a message without an address".to_owned());

@@ -1,5 +1,5 @@
-//! Reads the state of the nodes when a test fails. What happened before the failure may be its cause; later events are
-//! not.
+//! Captures the state of the nodes at the moment when a test fails. Events before the failure may have caused it; later
+//! events cannot have.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -12,22 +12,24 @@ use crate::origin::{self, Incarnation};
 use crate::util::io_thread;
 use crate::util::timeouts::READ;
 
-/// From the failure of a test until its report stops waiting for peers that are ending at that moment.
+/// How long a failing test waits for peers that are exiting at the moment of the failure.
 const SETTLED: Duration = Duration::from_millis(50);
 
-/// The same for the line before the message of a panic. The time limit of the test still runs then.
+/// How long to wait for exiting peers before writing the line that precedes a panic message. This wait counts against
+/// the test's time limit.
 const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
-/// The same for a report that has no later chance to learn of their end.
+/// How long to wait for exiting peers when the report has no later chance to learn how they exited.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
-/// Reads what the peers have printed by now, and waits a moment for peers that are ending. Call it on the thread that
-/// fails, before that drops anything.
+/// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the
+/// failing thread, before that thread drops anything.
 pub(crate) fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
 }
 
-/// Waits until the peers are gone that have begun to end: the survivors of all scopes, and the linked ones of `scope`.
+/// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and the survivors of all
+/// scopes.
 pub(crate) fn settle_fully(scope: &Scope) {
     wait_for_ending(scope.0.peers.linked().into_iter().chain(survivors::running()), SETTLED_FULLY);
 }
@@ -44,14 +46,14 @@ fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duratio
         let (done, settled) = mpsc::channel();
         io_thread::spawn(async move {
             io_thread::arrived().await;
-            // Fails, here and below, if the receiver has timed out.
+            // This send and the next one fail if the receiver has timed out.
             let _ = done.send(());
             for peer in exiting {
                 peer.life.wait_gone().await;
             }
             let _ = done.send(());
         });
-        // After a time-out, the report shows what is known by then.
+        // If a wait times out, the report shows whatever is known by then.
         let _ = settled.recv_timeout(READ);
         let _ = settled.recv_timeout(limit);
     }
@@ -64,7 +66,8 @@ pub(crate) fn settle_test() {
     }
 }
 
-/// The first crash of a linked peer that the calling thread's test does not know of. Waits a moment for peers that are ending.
+/// Returns the earliest crash of a linked peer that the calling thread's test has not observed. Waits briefly for peers
+/// that are exiting.
 pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
     wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
@@ -72,8 +75,9 @@ pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     exits.filter(|exit| exit.is_crash() && exit.may_explain(Instant::now())).min_by_key(|exit| exit.at)
 }
 
-/// Keeps a panic for the report of the test that the calling thread belongs to. Returns false if the panic must be
-/// printed: without such a test, after its report, and, with `PRINTS_LIVE`, if the test shows output at once.
+/// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That
+/// is the case if the thread belongs to no test, if the report is already written, or if `PRINTS_LIVE` is set and the
+/// test displays its output live.
 pub(crate) fn take_panic<const PRINTS_LIVE: bool>(record: &Record) -> bool {
     current::test().is_some_and(|test| test.take_panic(record, PRINTS_LIVE))
 }

@@ -1,4 +1,5 @@
-//! The linked peers that have ended with their `#[peer_test]`, although a handle to them is still in use, as in a static.
+//! Tracks stale handles: handles that still exist, for example in a static, after their linked peer ended with its
+//! `#[peer_test]`.
 
 use std::sync::Weak;
 
@@ -8,11 +9,11 @@ use crate::diag::state::PeerState;
 use crate::origin::Handle;
 use crate::util::mutex::Mutex;
 
-/// Each such peer, and a line about it.
+/// Each stale handle, with a line of text that describes it.
 static STALE: Mutex<Vec<(Weak<Handle>, String)>> = Mutex::new(Vec::new());
 
 impl Scope {
-    /// Records the peers that the end of this scope has stopped, and to which a handle still exists.
+    /// Records the peers that were stopped when this scope ended but that still have a handle.
     pub(crate) fn note_stale_handles(&self) {
         for peer in self.0.peers.held() {
             if peer.current().life.state() == PeerState::Down(Reason::ScopeEnded) {
@@ -28,7 +29,7 @@ impl Scope {
     }
 }
 
-/// A line for each of these peers that still has a handle.
+/// Returns a line of text for each peer that ended with its test and still has a handle.
 pub(crate) fn stale_handles() -> Vec<String> {
     let mut stale = STALE.lock();
     stale.retain(|(handle, _)| handle.strong_count() > 0);

@@ -1,7 +1,7 @@
-//! The peers that outlive the test that started them, such as a server in a static.
+//! Survivors: peers that outlive the test that started them, such as a server stored in a static.
 //!
-//! Such a peer stays in its scope, which keeps its console, its directory and its ports for it. Any test may use it, so the
-//! reports of all tests read these scopes.
+//! A survivor stays in its original scope, which keeps the console, the directory and the ports for it. Any test may
+//! use a survivor, so the report of every test also reads these scopes.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -30,8 +30,8 @@ fn scopes_of_survivors() -> Vec<Scope> {
     SCOPES.lock().clone()
 }
 
-/// The scopes that only the end of this process ends: those of finished tests with survivors, and the root scope if it has
-/// peers.
+/// Returns the scopes that last until this process exits: the scopes of finished tests that have survivors, and the
+/// root scope if it has peers.
 pub(crate) fn remaining_scopes() -> Vec<Scope> {
     scopes_of_survivors().into_iter().filter(|scope| !scope.is_test() || scope.has_ended()).collect()
 }
@@ -40,39 +40,40 @@ pub(crate) fn has_survivors() -> bool {
     !SCOPES.lock().is_empty()
 }
 
-/// The survivors of all scopes that are not down.
+/// Returns the surviving peers that are not down, across all scopes.
 pub(super) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
     let all = scopes_of_survivors().into_iter().flat_map(|scope| scope.survivors());
     all.map(|peer| peer.current).filter(|peer| !peer.life.is_down())
 }
 
 impl Process {
-    /// How it ended without a request, unless it is a tool whose exit status is a result.
+    /// Returns the peer's unexpected exit, if any. The exit of a tool whose exit status is its result does not count.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
         let is_result = |exit: &UnexpectedExit| exit.is_tool && exit.verdict(false, Crashes::Fail) == Verdict::NoCrash;
         self.current.life.unexpected_exit().filter(|exit| !is_result(exit))
     }
 
-    /// Its crash, if no test has learned of it.
+    /// Returns the peer's crash, if no test has observed it.
     fn unknown_crash(&self) -> Option<Arc<UnexpectedExit>> {
         self.exit().filter(|exit| exit.verdict(false, Crashes::Fail) == Verdict::Fails)
     }
 
-    /// Whether a later test may depend on it, or its crash is still to be reported.
+    /// Returns whether a later test may depend on this peer, or whether its crash has yet to be reported.
     fn matters(&self) -> bool {
         self.is_held || !self.current.life.is_down() || self.unknown_crash().is_some()
     }
 }
 
-/// The end of a peer that is not linked to a test.
+/// The unexpected exit of a peer that is not linked to a test.
 pub(crate) struct UnlinkedExit {
     pub(crate) exit: Arc<UnexpectedExit>,
-    /// Whether the peer has outlived the test that started it. Otherwise it may be private to that test.
+    /// Whether the peer has outlived the test that started it. If it has not, the peer may be private to that test.
     pub(crate) is_shared: bool,
 }
 
 impl UnlinkedExit {
-    /// Whether it can explain a failure at `time`. The failed call of one test does not tell the others about a shared peer.
+    /// Returns whether this exit can explain a failure at `time`. A shared peer's exit counts even if one test has
+    /// observed it through a failed call, because the other tests have not.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
         self.exit.may_explain(time) || self.is_shared && self.exit.verdict(false, Crashes::Fail) == Verdict::Excused
     }
@@ -83,7 +84,7 @@ impl Scope {
         if self.is_test() { self.0.peers.survivors() } else { self.0.peers.processes() }
     }
 
-    /// Lets the linked peers survive this scope to which a handle still exists. Returns the names of those that run.
+    /// Lets the linked peers that still have a handle survive this scope. Returns the names of those that are running.
     pub(crate) fn spare_held(&self) -> Vec<Arc<str>> {
         let spared = if self.has_ended() { Vec::new() } else { self.0.peers.spare_held() };
         if !spared.is_empty() {
@@ -92,8 +93,8 @@ impl Scope {
         spared.iter().filter(|peer| !peer.life.is_down()).map(|peer| Arc::clone(&peer.identity.name)).collect()
     }
 
-    /// The survivors of other tests that this test may depend on, each with its scope. While its own test runs, a peer may
-    /// be private to that test, so it counts only if it has gone down by itself.
+    /// Returns the survivors of other tests that this test may depend on, each with its scope. A peer whose own test is
+    /// still running may be private to that test, so it is included only if it has gone down by itself.
     fn shared(&self) -> Vec<(Self, Process)> {
         let mut shared = Vec::new();
         for other in scopes_of_survivors().iter().filter(|other| self.and_outer().all(|own| own.id() != other.id())) {
@@ -111,7 +112,7 @@ impl Scope {
         self.shared().iter().map(|(_, peer)| Snapshot::of(&peer.current)).collect()
     }
 
-    /// What those have printed since this scope began.
+    /// Returns what the survivors of other tests have printed since this scope began, if this test may depend on them.
     pub(crate) fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
@@ -136,7 +137,8 @@ impl Scope {
         self.0.ended.get().is_some()
     }
 
-    /// Stops its survivors as their policies say. A crash that has begun by now is not a consequence of that.
+    /// Stops the scope's survivors according to their shutdown policies. A crash that has already begun is not
+    /// attributed to this stop.
     pub(crate) async fn stop_survivors(&self) {
         for peer in self.survivors() {
             peer.current.life.finish_crash().await;
@@ -144,10 +146,11 @@ impl Scope {
         self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
     }
 
-    /// Drops the peers, except the survivors that matter. Each peer owns its scope, so neither would be dropped otherwise.
+    /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
+    /// its peers.
     pub(crate) fn forget_peers(&self) {
         self.0.peers.clear(Process::matters);
-        // Only now, since a crash during the stop needs the capture, too.
+        // End the network only now, because a crash while the peers are being stopped also needs the packet capture.
         self.network().end();
         if self.0.peers.survivors().is_empty() {
             SCOPES.lock().retain(|scope| scope.id() != self.id());

@@ -1,4 +1,5 @@
-//! Copies what a test prints to its lane. Stable Rust cannot read what libtest captures, so the copy is made before that.
+//! Copies a test's output to the test's timeline. Stable Rust cannot read the output that libtest captures, so the copy
+//! is made before libtest receives it.
 
 use std::fmt;
 use std::io;
@@ -7,12 +8,13 @@ use super::current;
 
 /// Returns a writer that prints as `print!` does, and adds the text to the timeline of the current test.
 ///
-/// Give it to a logger, or use it in a helper function. The body of a `#[peer_test]` needs it for neither `println!` nor
-/// `eprintln!`. With `tracing`, write `tracing_subscriber::fmt().with_writer(peer::test_writer)`. With `env_logger`,
-/// write `.target(Target::Pipe(Box::new(peer::test_writer())))`.
+/// Give the writer to a logger, or use it in a helper function. In the body of a `#[peer_test]`, `println!` and
+/// `eprintln!` reach the timeline without it. With `tracing`, write
+/// `tracing_subscriber::fmt().with_writer(peer::test_writer)`. With `env_logger`, write
+/// `.target(Target::Pipe(Box::new(peer::test_writer())))`.
 ///
-/// The text belongs to the test of the thread that writes it, so one global logger serves all tests. On a thread without
-/// a [scope](crate::Scope), the writer only prints.
+/// The text is attributed to the test that the writing thread belongs to, so one global logger serves all tests. On a
+/// thread without a [scope](crate::Scope), the writer only prints.
 ///
 /// ```
 /// use std::io::Write;
@@ -41,7 +43,7 @@ impl io::Write for TestWriter {
         Ok(bytes.len())
     }
 
-    /// Writes the text at once, so that no other thread writes between its pieces.
+    /// Writes the formatted text in a single call, so that it cannot interleave with output from other threads.
     fn write_fmt(&mut self, arguments: fmt::Arguments<'_>) -> io::Result<()> {
         self.write_all(arguments.to_string().as_bytes())
     }
@@ -51,15 +53,15 @@ impl io::Write for TestWriter {
     }
 }
 
-/// The arguments of a `println!` or the like in the body of a test, and the end that the macro adds to them. Formatting it
-/// also records the text. Generated code creates it.
+/// The arguments of a `println!` or a similar macro in a test body, and the line ending that the macro appends.
+/// Formatting this value also records the text. Only generated code creates it.
 #[derive(Debug)]
 pub struct Printed<'a>(pub fmt::Arguments<'a>, pub &'static str);
 
 impl fmt::Display for Printed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = String::new();
-        // Once, since formatting runs code of the user.
+        // Format the arguments only once, because formatting runs user code.
         let formatted = fmt::write(&mut text, self.0);
         f.write_str(&text)?;
         record((text + self.1).as_bytes());

@@ -1,4 +1,4 @@
-//! The arrivals at the barriers of a scope, and when a barrier is complete. Pure logic, without I/O.
+//! Tracks the arrivals at a scope's barriers, and decides when a barrier is complete. Pure logic, without I/O.
 
 use std::time::{Duration, Instant};
 
@@ -7,16 +7,16 @@ use tokio::task::AbortHandle;
 use crate::api::barrier::{AnswerFn, Broken, Members, Verdict, Who};
 use crate::diag::error::Break;
 
-/// The most participants that may wait at the barriers of one scope.
+/// The maximum number of participants that may wait at the barriers of one scope.
 const ROOM: usize = 65_536;
 
 /// The verdicts for waiting participants. The caller delivers them after it has released its locks.
 pub(super) type Answers = Vec<(AnswerFn, Verdict)>;
 
-/// The barriers of a scope at which a participant waits.
+/// The barriers of a scope that have at least one waiting participant.
 #[derive(Default)]
 pub(super) struct Table {
-    /// By name, sorted.
+    /// The barriers with their names, sorted by name.
     meetings: Vec<(String, Meeting)>,
     /// Why arrivals are refused, once the scope has ended.
     pub(super) closed: Option<String>,
@@ -36,7 +36,7 @@ pub(super) struct Waiting {
     /// The scope of the thread that arrived; `None` for a node.
     pub(super) by: Option<u64>,
     pub(super) since: Instant,
-    /// Whether the error of this wait reaches the test.
+    /// Whether the test would receive the error if this wait failed.
     pub(super) is_for_test: bool,
     pub(super) answer: AnswerFn,
     pub(super) timer: Option<Timer>,
@@ -80,8 +80,8 @@ impl Meeting {
 }
 
 impl Table {
-    /// Adds the arrival `one`. `nodes` are all nodes that take part. Returns the verdicts to deliver; none while the
-    /// barrier still waits.
+    /// Records the arrival `one`. `nodes` lists all participating nodes. Returns the verdicts to deliver, which are
+    /// empty while the barrier is incomplete.
     pub(super) fn arrive(&mut self, name: &str, members: Members, one: Waiting, nodes: &[&str]) -> Answers {
         if let Some(refused) = self.refusal(&one.who, name, members) {
             return vec![(one.answer, Verdict::Broken(refused))];

@@ -1,4 +1,5 @@
-//! The text of a time-out: which participants have arrived, which are missing, and what the missing ones are doing.
+//! Builds the message for a barrier time-out: which participants have arrived, which are missing, and what the missing
+//! ones are doing.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -17,8 +18,8 @@ pub(super) struct TimeoutReport<'a> {
 }
 
 impl TimeoutReport<'_> {
-    /// The error for all waiting participants. `nodes` are all nodes that take part, and `waits` all waits of the
-    /// scope.
+    /// Builds the error that all waiting participants receive. `nodes` lists all participating nodes, and `waits` lists
+    /// all barrier waits in the scope.
     pub(super) fn broken(&self, meeting: &Meeting, nodes: &[Snapshot], waits: &[Wait]) -> Broken {
         let limit = timeouts::display(self.limit);
         let mut text = format!("timed out after {limit}, the barrier limit of {}\narrived:", self.whose);

@@ -1,4 +1,4 @@
-//! The arguments that name parts of a network.
+//! The argument types that select endpoints of a network.
 
 use crate::api::options::Endpoint;
 use crate::origin::Peer;
@@ -15,7 +15,7 @@ use crate::scope::nodes::Nodes;
 /// ```
 #[diagnostic::on_unimplemented(note = "pass `&nodes[0]`, `&nodes[1..]`, `[&a, &b]`, or an `Endpoint`")]
 pub trait Endpoints {
-    /// What an error calls each one, and its endpoint if it has one.
+    /// Returns, for each member, its name in error messages and its endpoint, if it has one.
     #[doc(hidden)]
     fn __endpoints(&self) -> Vec<(String, Option<Endpoint>)>;
 }

@@ -1,4 +1,4 @@
-//! Checks the sides of a network fault, and injects it for a scope.
+//! Validates the sides of a network fault, and injects the fault on behalf of a scope.
 
 use std::sync::Arc;
 
@@ -25,19 +25,19 @@ pub struct NetFault {
 }
 
 impl NetFault {
-    /// Ends this fault, and no other. Does nothing if it has ended.
+    /// Ends this fault, and leaves other faults in place. Does nothing if the fault has already ended.
     ///
     /// # Errors
-    /// `is_noscope` after the end of its test.
+    /// Fails with `is_noscope` if the fault's test has ended.
     pub async fn heal(&self) -> Result<(), Error> {
         self.session.heal(Some(self.number)).await
     }
 }
 
-/// What an error calls each member of a side, and its endpoint.
+/// One side of a fault: for each member, its name in error messages and its endpoint.
 pub(super) type Side = Vec<(String, Option<Endpoint>)>;
 
-/// A call of a method of a network, from a scope.
+/// One call of a `Net` method, with the scope on whose behalf it runs.
 #[derive(Debug)]
 pub(super) struct Operation {
     pub(super) name: &'static str,
@@ -58,7 +58,7 @@ impl Operation {
         }
     }
 
-    /// The hosts of each side.
+    /// Validates the sides, and returns the hosts of each side.
     pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
         let mut all: Vec<Hosts> = Vec::new();
         for side in sides {
@@ -87,7 +87,7 @@ impl Operation {
         sides.iter().map(names).collect::<Vec<_>>().join(between)
     }
 
-    /// Reports show `text` as a band over the peers on `hosts`.
+    /// Injects the fault `rule`. Reports show it as a band labelled `text` over the peers on `hosts`.
     pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
         let Self { name, scope, session } = self;
         let number = session.inject(name, rule, (text, hosts), move |band| scope.add_band(band)).await?;

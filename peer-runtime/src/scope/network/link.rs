@@ -1,4 +1,4 @@
-//! A fault between two sides of a network, while the test describes it.
+//! The builder for a fault between two sides of a network.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use crate::net::switched::rule::{Effect, Rule};
 
 /// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.
 ///
-/// Each property applies to each direction of each pair by itself. If two faults set the same property of a frame, the
-/// newer one counts. An invalid value fails with `is_bad_option`, and changes nothing.
+/// Each property applies separately to each direction of each pair of endpoints. If two faults set the same property
+/// for a frame, the newer fault wins. An invalid value fails with `is_bad_option`, and changes nothing.
 ///
 /// ```no_run
 /// # use peer::prelude::*;
@@ -32,7 +32,8 @@ impl Link {
         Self { operation, sides, rule: Rule { effect, ..Rule::default() } }
     }
 
-    /// Affects only frames from the first side to the second one. TCP needs both directions, so a cut stalls it anyway.
+    /// Affects only frames from the first side to the second. TCP needs both directions, so even a one-way cut stalls a
+    /// TCP connection.
     pub fn one_way(mut self) -> Self {
         self.rule.is_one_way = true;
         self
@@ -44,37 +45,38 @@ impl Link {
         self
     }
 
-    /// Delays each frame, by at most an hour. A round trip takes twice as long.
+    /// Delays each frame by `delay`, which can be at most an hour. A round trip is delayed twice.
     pub fn delay(mut self, delay: Duration) -> Self {
         self.rule.effect.delay = Some(delay);
         self
     }
 
-    /// Varies the delay evenly by up to this much in both directions. Frames keep their order.
+    /// Varies the delay uniformly, by up to plus or minus `jitter`. Frames keep their order.
     pub fn jitter(mut self, jitter: Duration) -> Self {
         self.rule.effect.jitter = Some(jitter);
         self
     }
 
-    /// Drops this share of the frames, from 0 to 1.
+    /// Drops this fraction of the frames, from 0 to 1.
     pub fn loss(mut self, share: f64) -> Self {
         self.rule.effect.loss = Some(share);
         self
     }
 
-    /// Delivers this share of the frames twice, from 0 to 1.
+    /// Delivers this fraction of the frames twice, from 0 to 1.
     pub fn duplicate(mut self, share: f64) -> Self {
         self.rule.effect.duplicate = Some(share);
         self
     }
 
-    /// Holds this share of the frames back for 10 ms, so that later ones overtake them. From 0 to 1.
+    /// Holds back this fraction of the frames (from 0 to 1) for 10 ms, so that later frames overtake them.
     pub fn reorder(mut self, share: f64) -> Self {
         self.rule.effect.reorder = Some(share);
         self
     }
 
-    /// Limits the throughput, including IP headers. The link queues 200 ms or 64 KiB, whichever is more, and drops the rest.
+    /// Limits the throughput, counting IP headers. The link queues up to 200 ms of traffic or 64 KiB, whichever is
+    /// more, and drops frames that do not fit.
     pub fn rate(mut self, bytes_per_second: u64) -> Self {
         self.rule.effect.rate = Some(bytes_per_second);
         self

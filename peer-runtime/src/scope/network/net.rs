@@ -1,4 +1,4 @@
-//! The handle by which a test breaks its network.
+//! The handle through which a test injects network faults.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -16,10 +16,11 @@ use crate::origin::Peer;
 use crate::scope::current;
 use crate::scope::handle::Scope;
 
-/// The network of a test or a group with the argument `network`. Needs the feature `faults`, and Linux.
+/// The network of a test or a group that has the `network` argument. Requires Linux and the `faults` feature.
 ///
-/// Each peer has its own address and ports. The test reaches them with ordinary clients, whatever is cut between them.
-/// No fault touches calls, messages or barriers. Faults add up, outlast restarts, and end with their test.
+/// Each peer has its own address and ports. The test reaches the peers with ordinary clients, regardless of cuts
+/// between the peers. Faults never affect calls, messages or barriers. Faults accumulate, persist across restarts, and
+/// end with their test.
 ///
 /// A method fails with `is_bad_option`, and changes nothing, if a side is empty or has a node of another network.
 ///
@@ -42,12 +43,15 @@ pub struct Net {
 }
 
 impl Net {
-    /// Gives the current scope a network, which the peers that it starts from now on join. It is for programs, and for
-    /// tests that can do without a network. Child processes reach the nodes only if this thread, or a later one of its
-    /// threads, starts them. Others need [`forward`](Self::forward).
+    /// Creates a network for the current scope. Peers that the scope starts afterwards join this network. Use it in
+    /// programs, and in tests that can also run without a network.
+    ///
+    /// A child process can reach the nodes only if it is started by this thread, or by a thread that this thread starts
+    /// later. Other processes need [`forward`](Self::forward).
     ///
     /// # Errors
-    /// `is_not_available` if this machine refuses networks; `is_bad_option` if the scope has one.
+    /// Fails with `is_not_available` if this machine does not allow creating a network, and with `is_bad_option` if the
+    /// scope already has a network.
     ///
     /// ```no_run
     /// # async fn test() -> peer::Result {
@@ -69,7 +73,7 @@ impl Net {
         Some(Self { session: scope.network().session().ok()??, scope })
     }
 
-    /// The handle of a group acts for the test that uses it.
+    /// Begins an operation. If a test uses its group's handle, the operation runs on behalf of that test.
     fn operation(&self, name: &'static str) -> Operation {
         let current = Self::current().filter(|current| current.client() == self.client());
         let Self { scope, session } = current.unwrap_or_else(|| self.clone());
@@ -84,7 +88,7 @@ impl Net {
         self.operation("reserve").session.reserve()
     }
 
-    /// Returns the endpoint of a peer, so that another peer can start beside it.
+    /// Returns the endpoint of a peer, so that another peer can be started at the same address.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -96,7 +100,8 @@ impl Net {
         self.operation("endpoint").endpoint(&format!("node `{}`", peer.name()), peer.options().endpoint())
     }
 
-    /// Returns the endpoint of the test itself. A fault affects it only if it names it.
+    /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the fault names this
+    /// endpoint.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -109,12 +114,14 @@ impl Net {
         self.session.client()
     }
 
-    /// Returns the seed of losses, duplicates and jitter: `PEER_SEED`, or a random one. A failure report shows it.
+    /// Returns the random seed for losses, duplicates and jitter. It is `PEER_SEED` if that is set, and otherwise
+    /// chosen at random. A failure report shows the seed.
     pub fn seed(&self) -> u64 {
         self.session.seed()
     }
 
-    /// Cuts `nodes` off from all other nodes, including later ones. They still reach each other.
+    /// Cuts `nodes` off from all other nodes, including nodes that start later. The isolated nodes can still reach each
+    /// other.
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
         let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
@@ -123,7 +130,8 @@ impl Net {
         operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, isolated).await
     }
 
-    /// Cuts two or more sides off from each other. A node on no side reaches all, and a node on two sides is an error.
+    /// Cuts two or more sides off from each other. A node that is on no side can still reach all nodes. Listing a node
+    /// on two sides is an error.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -142,7 +150,7 @@ impl Net {
         operation.inject(Rule { sides, effect: Effect::cut(), ..Rule::default() }, text, hosts).await
     }
 
-    /// Drops all frames between two sides, silently. See [`Link`] for one direction or one port.
+    /// Silently drops all frames between two sides. See [`Link`] to restrict the cut to one direction or one port.
     pub fn cut(&self, one: impl Endpoints, other: impl Endpoints) -> Link {
         Link::new(self.operation("cut"), [one.__endpoints(), other.__endpoints()], Effect::cut())
     }
@@ -152,7 +160,8 @@ impl Net {
         Link::new(self.operation("link"), [one.__endpoints(), other.__endpoints()], Effect::default())
     }
 
-    /// Resets the open TCP connections between two sides, at both ends and also across a cut. Returns their number.
+    /// Resets both ends of each open TCP connection between two sides, even across a cut. Returns the number of
+    /// connections that were reset.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
@@ -169,17 +178,19 @@ impl Net {
         Ok(connections)
     }
 
-    /// Ends all faults of this test. In a shared network, those of the group's hooks and of other tests stay.
+    /// Ends all faults that this test injected. In a shared network, faults injected by the group's hooks or by other
+    /// tests remain.
     ///
-    /// An open TCP connection continues with its next retransmission, which can take as long as the cut did.
+    /// An open TCP connection resumes at its next retransmission, which can be as far away as the cut was long.
     pub async fn heal(&self) -> Result<(), Error> {
         self.operation("heal").session.heal(None).await
     }
 
-    /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends. Returns its address.
+    /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends. Returns the loopback
+    /// address.
     ///
-    /// It is for clients outside the test, such as a browser. A `connect` to it succeeds even if the node's port is
-    /// closed or cut.
+    /// Use it for clients outside the test, such as a browser. Connecting to the returned address succeeds even if the
+    /// node's port is closed or cut off.
     ///
     /// ```no_run
     /// # use peer::prelude::*;
