@@ -39,7 +39,7 @@ pub(crate) fn visit<'de, V: Visitor<'de>, E: Error>(bytes: &[u8]) -> Result<V::V
         // SAFETY: `Vec<u8>` has no lifetimes, so the equal ids prove that the types are the same.
         unsafe { *ptr::from_mut(&mut value).cast::<Option<Vec<u8>>>() = Some(bytes.to_vec()) };
     }
-    value.ok_or_else(|| E::custom("the visitor makes no `Vec<u8>`"))
+    value.ok_or_else(|| E::custom("the visitor does not produce a `Vec<u8>`"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The kernel's table of processes. POSIX has no call that reads it, so each kernel has a file with the same functions.
+//! Reads the kernel's process table. POSIX has no call for this, so each kernel has its own submodule with the same
+//! functions.
 
 #[cfg(target_os = "macos")]
 mod macos;

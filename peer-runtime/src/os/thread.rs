@@ -1,4 +1,5 @@
-//! Where the calling thread comes from: the functions that have called it, and a mark that it has inherited.
+//! Identifies the calling thread by the functions on its stack, and by a mark that it inherits from the thread that
+//! started it.
 
 use std::ffi::{c_int, c_void};
 
@@ -23,9 +24,9 @@ pub(crate) fn callers() -> Vec<usize> {
     found
 }
 
-/// A mark on a thread, which all threads inherit that it starts afterwards.
+/// A mark on a thread. All threads that a marked thread starts afterwards inherit the mark.
 ///
-/// It is a timer slack that is 1 ns longer than that of the first thread. That delays no timer noticeably.
+/// The mark is a timer slack that is 1 ns longer than the main thread's. This does not delay any timer noticeably.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark(std::num::NonZeroU64);
 
@@ -33,7 +34,7 @@ pub(crate) struct Mark(std::num::NonZeroU64);
 impl Mark {
     /// A mark that the calling thread does not have. `None` if this system has no marks.
     pub(crate) fn new() -> Option<Self> {
-        // A real-time thread has no slack, and cannot get one.
+        // A real-time thread has a timer slack of 0, which cannot be changed, so it cannot be marked.
         let slack = std::num::NonZeroU64::new(rustix::thread::current_timer_slack().ok()?)?;
         slack.checked_add(1).map(Self)
     }

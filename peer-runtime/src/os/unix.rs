@@ -1,4 +1,4 @@
-//! What both back ends share.
+//! The code that the Linux back end and the portable back end share.
 
 mod addresses;
 mod build_id;

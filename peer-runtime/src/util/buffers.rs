@@ -1,8 +1,9 @@
 //! Reuses large byte buffers.
 //!
-//! An allocator returns large blocks to the kernel, so a new buffer costs a page fault for each page: more than the
-//! transfer of its bytes. The allocator belongs to the program under test, so this module keeps a few buffers itself,
-//! and frees them when large messages stop. A buffer that is dropped and not recycled costs only speed.
+//! Allocators return large blocks to the kernel, so a new buffer costs one page fault per page, which takes longer than
+//! transferring its bytes. This crate cannot tune the allocator, which belongs to the program under test. So this
+//! module keeps a few buffers itself, and frees them when large messages stop. Dropping a buffer instead of recycling
+//! it is only slower.
 
 use std::time::Duration;
 
@@ -11,9 +12,10 @@ use super::threads;
 
 /// Smaller buffers are left to the allocator.
 pub(crate) const LARGE: usize = 64 << 10;
-/// The most bytes in the pool.
+/// The maximum total capacity of the pooled buffers, in bytes.
 const POOLED: usize = 64 << 20;
-/// A reused buffer is at most this many times as large as needed. A message may hold it for long.
+/// A reused buffer may be at most this many times larger than needed, since a message may hold on to it for a long
+/// time.
 const OVERSIZE: usize = 32;
 /// The pool is freed after an interval of this length without use.
 const IDLE: Duration = Duration::from_millis(250);
@@ -31,7 +33,7 @@ struct Pool {
 impl Pool {
     const EMPTY: Self = Self { buffers: Vec::new(), was_used: false, is_watched: false };
 
-    /// Prefers a large buffer, since a message may continue to grow.
+    /// Removes the largest suitable buffer from the pool. Larger is better, since the message may keep growing.
     fn take(&mut self, needed: usize) -> Option<Vec<u8>> {
         let fitting = needed..=needed.saturating_mul(OVERSIZE);
         let index = self.buffers.iter().rposition(|buffer| fitting.contains(&buffer.capacity()))?;
@@ -55,7 +57,7 @@ pub(crate) fn reserve(buffer: &mut Vec<u8>, more: usize) {
         return;
     }
     let Some(mut larger) = POOL.lock().take(needed) else {
-        // With a margin, so that the buffer also fits the same payload behind a longer header.
+        // Add a margin, so that the buffer can later be reused for the same payload with a longer header.
         return buffer.reserve(more + LARGE);
     };
     larger.extend_from_slice(buffer);
@@ -67,7 +69,8 @@ pub(crate) fn extend(buffer: &mut Vec<u8>, bytes: &[u8]) {
     buffer.extend_from_slice(bytes);
 }
 
-/// Appends zeros up to `length`. Without optimization, `Vec::resize` writes them one by one.
+/// Extends `buffer` with zeros to `length` bytes. This avoids `Vec::resize`, which writes one byte at a time in
+/// unoptimized builds.
 pub(crate) fn grow(buffer: &mut Vec<u8>, length: usize) {
     const ZEROS: &[u8] = &[0; 4096];
     reserve(buffer, length.saturating_sub(buffer.len()));
@@ -85,7 +88,7 @@ pub(crate) fn copy(bytes: &[u8]) -> Vec<u8> {
     buffer
 }
 
-/// Empties a long-lived buffer, which then holds no large allocation.
+/// Empties a long-lived buffer, and recycles its allocation if that is large.
 pub(crate) fn clear(buffer: &mut Vec<u8>) {
     if buffer.capacity() > LARGE {
         recycle(std::mem::take(buffer));
@@ -113,7 +116,7 @@ fn free_when_idle() {
             return;
         }
         drop(pool);
-        // An early return frees the buffers sooner.
+        // A spurious wake-up is harmless: it only frees the buffers sooner.
         std::thread::park_timeout(IDLE);
     }
 }

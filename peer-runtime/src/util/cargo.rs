@@ -11,17 +11,17 @@ use crate::util::name;
 /// Nextest writes this file into the target directory of an archive.
 const ARCHIVE: &str = "nextest/binaries-metadata.json";
 
-/// The variable in which cargo and nextest list their directories.
+/// The library path variable, to which cargo and nextest add their build directories.
 const LIBRARY_PATH: &str = if cfg!(target_os = "macos") { "DYLD_FALLBACK_LIBRARY_PATH" } else { "LD_LIBRARY_PATH" };
 
 static OWN: LazyLock<PathBuf> = LazyLock::new(name::own_path);
 
-/// The directory of cargo that contains `program`: a target directory, a `build.build-dir`, or an extracted nextest
-/// archive. Files that must outlive the run belong in [`output_dir`].
+/// Returns the cargo directory that contains `program`: a target directory, a `build.build-dir`, or an extracted
+/// nextest archive. Files that must outlive the run belong in [`output_dir`].
 pub(crate) fn target_dir(program: &Path) -> Option<&Path> {
     let own = profile_dir(&OWN).and_then(root);
     profile_dir(program).and_then(root).or_else(|| {
-        // Such as a program that a test has built in `tmp`.
+        // The program may be outside any profile directory, for example if a test has built it in `target/tmp`.
         program.ancestors().skip(1).find(|folder| Some(*folder) == own || Some(*folder) == output_dir())
     })
 }
@@ -29,42 +29,47 @@ pub(crate) fn target_dir(program: &Path) -> Option<&Path> {
 /// The directory of the profile in which cargo built `program`, such as `target/debug`.
 pub(crate) fn profile_dir(program: &Path) -> Option<&Path> {
     let folder = program.parent()?;
-    // A copy of a target directory may lack the hidden files. Cargo appends a hash to the name of a test executable.
+    // Recognize a test executable by `deps` and the hash in its name, since a copied target directory may lack the
+    // hidden files that mark a profile.
     if folder.ends_with("deps") && program.file_stem().is_some_and(|stem| stem != &*name::of_program(program)) {
         return folder.parent();
     }
     folder.ancestors().find(|folder| is_profile(folder))
 }
 
-/// Cargo locks the directory of each profile. `CACHEDIR.TAG` is no such mark: a directory that existed before has none.
+/// Whether `folder` is the directory of a cargo profile, which has a lock file or fingerprints. `CACHEDIR.TAG` is not a
+/// reliable marker, since cargo does not add it to a directory that already existed.
 fn is_profile(folder: &Path) -> bool {
     folder.join(".cargo-lock").exists()
         || folder.join(".fingerprint").exists()
         || OWN.parent() == Some(&folder.join("deps"))
 }
 
-/// The target directory of a profile. With `--target`, a directory for the platform is between them.
+/// Returns the target directory that contains a profile directory. With `--target`, a directory named after the
+/// platform lies between the two.
 fn root(profile: &Path) -> Option<&Path> {
     let parent = profile.parent()?;
     let is_platform = parent.file_name()?.to_string_lossy().contains("-linux-");
-    // Build scripts and macros have a profile of the same name in the outer directory.
+    // With `--target`, the target directory also has a profile of the same name, for build scripts and procedural
+    // macros.
     let name = profile.file_name()?;
     let is_root = |outer: &&Path| is_platform && (outer.join(name).is_dir() || outer.join(ARCHIVE).exists());
     parent.parent().filter(is_root).or(Some(parent))
 }
 
-/// The user's target directory, which may not exist yet. `None` if this executable is in no directory of cargo.
+/// Returns the user's target directory, which may not exist yet. Returns `None` if this executable is not inside a
+/// cargo directory.
 pub(crate) fn output_dir() -> Option<&'static Path> {
     static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
         let profile = profile_dir(&OWN)?;
         let built = root(profile)?;
-        // Nextest removes an extracted archive after the run.
+        // Do not use an extracted archive, since nextest removes it after the run.
         if let Some(workspace) = workspace_root().filter(|_| built.join(ARCHIVE).exists()) {
             let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"].into_iter().find_map(path_in);
             return Some(workspace.join(chosen.unwrap_or_else(|| "target".into())));
         }
-        // With `build.build-dir`, tests are outside the target directory. The runner lists both in the library path.
-        // `cargo metadata` would not know the flags of this run.
+        // With `build.build-dir`, test executables are outside the target directory. The test runner lists both
+        // directories in the library path, so search there. `cargo metadata` would not know the flags of this run.
         let listed: Vec<PathBuf> = env::split_paths(&env::var_os(LIBRARY_PATH).unwrap_or_default()).collect();
         let own = listed.iter().position(|path| path.canonicalize().ok().as_deref() == OWN.parent());
         let around = own.into_iter().flat_map(|own| listed.iter().take(own + 2).skip(own.saturating_sub(1)));
@@ -92,7 +97,8 @@ fn path_in(variable: &str) -> Option<PathBuf> {
     env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
-/// Where a program is now, if `program` is its path at build time and nextest runs an archived or moved build.
+/// Returns the current path of a program when nextest runs an archived or moved build. `program` is the path at build
+/// time.
 pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
     if !program.is_absolute() || env::var_os("NEXTEST").is_none() {
         return None;
@@ -113,7 +119,7 @@ pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
 pub(crate) fn build_command(program: &Path) -> Option<String> {
     let (name, folder) = (program.file_name()?.to_str()?, program.parent()?);
     let (kind, folder) = if folder.ends_with("examples") { ("example", folder.parent()?) } else { ("bin", folder) };
-    // A profile that was never built has no directory.
+    // A profile that was never built has no directory, so also check whether the parent is a target directory.
     let is_in_target = is_profile(folder) || folder.with_file_name(".rustc_info.json").is_file();
     let mut flags = match folder.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),
@@ -132,9 +138,9 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Build {
     pub(crate) package: String,
-    /// The flags that select its target, platform and features.
+    /// The cargo flags that select the executable's target, platform and features.
     pub(crate) flags: Vec<String>,
-    /// The name of the directory of its profile.
+    /// The name of the profile directory, such as `debug`.
     pub(crate) profile: String,
 }
 

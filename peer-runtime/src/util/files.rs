@@ -1,4 +1,4 @@
-//! The files that a peer finds in its own directory: which they are, and how they get there.
+//! Lists the files that a peer should find in its directory, and copies them there.
 
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 /// A file from the directory of a node on another host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FetchedFile {
-    /// Relative to that directory.
+    /// The file's path, relative to the node's directory.
     pub(crate) path: OsString,
     pub(crate) size: u64,
-    /// Its last bytes, or why it is left out.
+    /// The last bytes of the file, or the reason why it was not fetched.
     pub(crate) content: Result<Vec<u8>, String>,
 }
 
@@ -24,12 +24,12 @@ pub(crate) fn is_log(path: &Path) -> bool {
     name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))
 }
 
-/// A file of this machine, and its path in the directory of the peer.
+/// A local file to copy, and its destination path in the peer's directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CopiedFile {
     pub(crate) from: PathBuf,
     pub(crate) to: PathBuf,
-    /// Whether it is created if it is missing.
+    /// Whether to create the file if the peer's directory lacks it.
     pub(crate) adds: bool,
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Vec<CopiedFile>> {
         add(path, Path::new(path.file_name().unwrap_or_default()), &mut files)
             .map_err(|error| with_path(path, &error))?;
     }
-    // Of two files with the same path, the later one counts.
+    // If two files have the same destination path, keep the later one.
     let mut seen = HashSet::new();
     files.reverse();
     files.retain(|file| seen.insert(file.to.clone()));
@@ -60,7 +60,7 @@ fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>) -> io::Result<()> {
     }
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        // A link to a directory could lead back here.
+        // Skip symbolic links to directories, which could form a cycle.
         if !entry.file_type()?.is_symlink() || entry.path().is_file() {
             add(&entry.path(), &to.join(entry.file_name()), files)?;
         }
@@ -68,14 +68,14 @@ fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>) -> io::Result<()> {
     Ok(())
 }
 
-/// What has become of a file for the directory of a peer.
+/// The outcome of placing a file in a peer's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Placed {
-    /// The directory has a file with this content.
+    /// The directory now has a file with the requested content.
     Equal,
-    /// The directory has something else at this path, which stays.
+    /// The directory has something else at this path, which was left unchanged.
     Different,
-    /// It is missing, and was not to be added.
+    /// The file is missing, and the caller did not ask to create it.
     Missing,
 }
 
@@ -111,7 +111,8 @@ pub(crate) fn place(content: &mut impl Read, path: &Path, new: Option<Modes>) ->
     }
     let mut file = File::options().write(true).create_new(true).mode(modes.file).open(path)?;
     let written = io::copy(content, &mut file).and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
-    // The next start would keep a part of the file. If the removal fails, too, the first error says more.
+    // Remove a partly written file, which the next start would otherwise keep. If the removal also fails, report the
+    // write error, which is more informative.
     written.map(|()| Placed::Equal).inspect_err(|_| drop(fs::remove_file(path)))
 }
 

@@ -1,7 +1,7 @@
 //! The I/O thread runs the I/O and the timers of all peers of this process.
 //!
-//! So a caller that blocks its runtime blocks no peer, and no public function needs a runtime. The thread starts at its
-//! first use.
+//! Because of this thread, a caller that blocks its own runtime does not block any peer, and no public function needs a
+//! runtime. The thread starts on first use.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -33,7 +33,8 @@ pub(crate) fn handle() -> &'static Handle {
     })
 }
 
-/// Runs `task` on the I/O thread. Boxes the task: tokio's code for a task is long, and would be compiled for each type.
+/// Runs `task` on the I/O thread. The task is boxed, so that tokio's large task code is not compiled once per future
+/// type.
 pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
     handle().spawn(task)
@@ -52,14 +53,15 @@ pub(crate) fn run<T: Send + 'static>(
     async move { result.await.ok() }
 }
 
-/// Waits until everything that has arrived by now has been read. Call it on the I/O thread.
+/// Waits until all input that has arrived so far has been read. Call it on the I/O thread.
 pub(crate) async fn arrived() {
     // The first yield wakes the reading tasks, and the second one lets them read.
     tokio::task::yield_now().await;
     tokio::task::yield_now().await;
 }
 
-/// Completes when `flag` is set, or can no longer be. One function, since `wait_for` would be compiled for each closure.
+/// Completes when `flag` is true or its sender is dropped. Callers share this function, so that `wait_for` is not
+/// compiled once per closure.
 pub(crate) async fn is_set(flag: &mut watch::Receiver<bool>) {
     // Fails if the sender is gone.
     let _ = flag.wait_for(|flag| *flag).await;
@@ -108,7 +110,7 @@ pub(crate) async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F
     .await
 }
 
-/// Waits for `time`, on any executor. It is for schedules and pacing, never in place of an event.
+/// Sleeps for `time`, on any executor. Use it for schedules and pacing, never as a substitute for waiting for an event.
 #[cfg(feature = "faults")]
 pub(crate) async fn sleep(time: std::time::Duration) {
     within(Deadline::after(time), std::future::pending::<()>()).await;

@@ -4,7 +4,8 @@ use std::io::BufRead;
 
 /// The lines of `bytes`, each with its line break. The last one may have none.
 ///
-/// Users build this crate without optimization. `skip_until` searches with optimized code of the standard library.
+/// This uses `skip_until` because users build this crate without optimization, and that method runs the standard
+/// library's optimized search.
 pub(crate) fn split(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let all = bytes;
@@ -14,7 +15,7 @@ pub(crate) fn split(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The length of the part of `bytes` that ends at the last character boundary.
+/// Returns the length of `bytes` without an incomplete UTF-8 character at its end.
 pub(crate) fn complete_characters(bytes: &[u8]) -> usize {
     // The first byte of a multi-byte character contains its length.
     let begun = (1..=bytes.len().min(3)).find(|&n| bytes[bytes.len() - n] >= 0xC0);

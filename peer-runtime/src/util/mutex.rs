@@ -1,4 +1,5 @@
-//! Locks without poison: a panic of one test must not break every other, and `lock()` needs no `unwrap`.
+//! Locks that ignore poisoning, so that one test's panic does not break all other tests, and `lock()` needs no
+//! `unwrap`.
 
 use std::sync::{self, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
@@ -48,7 +49,7 @@ impl Condvar {
         self.0.wait(guard).unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until `condition` is false, at most for `limit`. Returns whether it is false.
+    /// Waits at most `limit` for `condition` to become false. Returns true if it did, and false on time-out.
     pub(crate) fn wait_while_for<T>(
         &self,
         guard: MutexGuard<'_, T>,

@@ -11,10 +11,12 @@ use std::sync::{LazyLock, MutexGuard, OnceLock};
 pub(crate) const LONGEST: usize = 255;
 /// The longest name that `ct_peer!` makes, in bytes.
 const LONGEST_DERIVED: usize = 64;
-/// The part of it that a number below 100,000 and a process id take, with a hyphen before each.
+/// The bytes of a derived name that are reserved for its unique suffix: a counter below 100,000 and a process id, each
+/// after a hyphen.
 const UNIQUE: usize = "-99999-4194304".len();
 
-/// Returns a name for a node that is unique on this machine: `prefix-N-ospid`. The default prefix is `peer`.
+/// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the names with this
+/// prefix, and `ospid` is the id of this process. The default prefix is `peer`.
 ///
 /// Mirrors OTP's `random_name/0` and `random_name/1`.
 ///
@@ -27,7 +29,7 @@ pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
     numbered(prefix.into().unwrap_or("peer"))
 }
 
-/// The name of a program, without the hash that Cargo appends to that of a test target.
+/// Returns the name of a program, without the hash that Cargo appends to the names of test executables.
 pub(crate) fn of_program(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let is_hash = |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -37,7 +39,8 @@ pub(crate) fn of_program(path: &Path) -> String {
     }
 }
 
-/// Appends to the prefix how many names with it this process has made, and the process id.
+/// Appends a counter and the process id to `prefix`. The counter is the number of names that this process has made with
+/// this prefix.
 fn numbered(prefix: &str) -> String {
     static NUMBERS: LazyLock<Mutex<HashMap<String, u64>>> = LazyLock::new(Mutex::default);
     let mut numbers = NUMBERS.lock();
@@ -46,10 +49,10 @@ fn numbered(prefix: &str) -> String {
     format!("{prefix}-{number}-{}", std::process::id())
 }
 
-/// The name that Common Test gives the peer of a function: module, function, number and process id. `path` is the
-/// compiler's.
+/// Derives a peer name from a function as Common Test does: module, function, counter and process id. `path` is the
+/// function's path as the compiler reports it.
 pub(crate) fn from_function(path: &str) -> String {
-    // The macro passes the path of a function `here` inside that function.
+    // The macro defines a nested function named `here` and passes its path, so strip that last segment.
     let parts: Vec<String> = path
         .strip_suffix("::here")
         .unwrap_or(path)
@@ -60,7 +63,7 @@ pub(crate) fn from_function(path: &str) -> String {
     numbered(truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE))
 }
 
-/// Whether a name that is derived from a function keeps this character. Letters of all scripts stay.
+/// Whether this character is kept in a name that is derived from a function. Letters of all scripts are kept.
 pub(crate) fn is_of_word(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '-')
 }
@@ -71,7 +74,7 @@ pub(crate) fn for_file(path: &str, longest: usize) -> String {
     truncate::start(&name, longest).to_owned()
 }
 
-/// What is wrong with the name that an option sets, if anything.
+/// Checks a value of the option `name`, and returns the reason if it is invalid.
 pub(crate) fn problem(name: &str) -> Option<&'static str> {
     if name.is_empty() {
         Some("it is empty")
@@ -90,7 +93,7 @@ pub(crate) fn problem(name: &str) -> Option<&'static str> {
 
 /// The name of this machine, with its domain if it has one.
 pub(crate) fn full_host() -> String {
-    // From the kernel: reading a file needs a descriptor.
+    // Use `uname` instead of reading a file, which would need a free descriptor.
     let kernel = rustix::system::uname();
     let name = kernel.nodename().to_string_lossy();
     if name.is_empty() { "localhost".to_owned() } else { name.into_owned() }
@@ -109,7 +112,7 @@ pub(crate) fn give(name: &str) {
     let _ = GIVEN.set(name.to_owned());
 }
 
-/// The full name of this process: a node's own, or `<package>-<ospid>@<host>`.
+/// Returns the full name of this process: its node name if it is a node, and otherwise `<package>-<ospid>@<host>`.
 pub(crate) fn own() -> String {
     GIVEN.get().cloned().unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
 }
@@ -122,12 +125,12 @@ pub(crate) fn own_name() -> String {
 
 pub(crate) fn own_path() -> PathBuf {
     let path = std::env::current_exe().unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
-    // The kernel appends this once the file has been replaced.
+    // The kernel appends " (deleted)" to the path once the executable has been replaced.
     path.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path)
 }
 
 fn origin_name() -> String {
-    // Cargo sets this for the programs that it runs. Others have the name of their file.
+    // Cargo sets `CARGO_PKG_NAME` for the programs that it runs. Other programs are named after their executable.
     let package = std::env::var("CARGO_PKG_NAME").ok().or_else(|| {
         let exe = std::env::current_exe().ok()?;
         Some(exe.file_stem()?.to_string_lossy().into_owned())
@@ -168,8 +171,8 @@ pub(crate) fn is_short(error: &io::Error) -> bool {
     matches!(code, Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE))
 }
 
-/// The name of the socket that holds a node's name, in at most 107 bytes. A long name becomes its start and its hash
-/// (FNV-1a), which is the same in all builds.
+/// Returns the name of the socket that reserves a node name, in at most 107 bytes. A long node name is shortened to a
+/// prefix plus its FNV-1a hash, which is the same in all builds.
 pub(crate) fn socket_name(name: &str) -> Vec<u8> {
     let mut socket = b"peer-node/".to_vec();
     if name.len() <= LONGEST_DERIVED {

@@ -1,7 +1,7 @@
 //! Makes text of other programs safe to print: no control character in it reaches the terminal.
 //!
-//! What a node prints may hide lines, move the cursor, or switch to another screen. Control characters are therefore
-//! escaped as Rust does (`\u{1b}`). Line feeds and tabs stay, and so do colors where the output has colors.
+//! A node's output could hide lines, move the cursor, or switch to another screen. Control characters are therefore
+//! escaped in Rust syntax (`\u{1b}`). Line feeds and tabs are kept, and so are colors if the output is colored.
 
 use std::borrow::Cow;
 
@@ -13,13 +13,14 @@ pub(crate) fn text(text: &str) -> Cow<'_, str> {
     sanitize(text, false)
 }
 
-/// Escapes control characters and keeps colors. A color ends with its line, so that it does not run into the next.
+/// Escapes control characters and keeps colors. Colors are reset at the end of each line, so that they do not affect
+/// the next line.
 pub(crate) fn colored(text: &str) -> Cow<'_, str> {
     sanitize(text, true)
 }
 
-/// In a job of GitHub Actions, breaks what the runner would take for a workflow command: `##[` anywhere, and `::` at
-/// the beginning of a line, also after white space.
+/// In a GitHub Actions job, inserts a space into anything that the runner would interpret as a workflow command: `##[`
+/// anywhere, and `::` at the start of a line, even after white space.
 pub(crate) fn for_job(text: &str) -> Cow<'_, str> {
     if !crate::util::setting::is_on("GITHUB_ACTIONS") {
         return Cow::Borrowed(text);
@@ -55,7 +56,7 @@ fn sanitize(text: &str, keep_colors: bool) -> Cow<'_, str> {
         if index > 0 {
             out.push('\n');
         }
-        // A carriage return here belongs to the line end.
+        // Remove trailing carriage returns, which are part of the line ending.
         push_line(line.trim_end_matches('\r'), keep_colors, &mut out);
     }
     Cow::Owned(out)
@@ -84,7 +85,7 @@ fn push_line(mut line: &str, keep_colors: bool, out: &mut String) {
     }
 }
 
-/// Whether it is a control character, or one that changes the direction of writing and so disguises text.
+/// Whether `c` is a control character other than tab, or a bidirectional formatting character, which can disguise text.
 fn is_unsafe(c: char) -> bool {
     (c.is_control() && c != '\t') || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -132,7 +133,7 @@ mod tests {
         assert_eq!(colored(text), shown);
     }
 
-    /// All texts that consist of `parts` of these parts.
+    /// Generates every text that is a concatenation of `parts` elements of `PARTS`.
     fn texts(parts: usize) -> impl Iterator<Item = String> {
         const PARTS: [&str; 10] = ["\u{1b}", "[", "0", "31", "m", "h", "\n", "\r", "日", "\u{9b}"];
         let all = PARTS.len().pow(u32::try_from(parts).expect("it is small"));
@@ -153,7 +154,8 @@ mod tests {
         for text in (0..6).flat_map(texts) {
             let (without, with) = (plain(&text), colored(&text));
             assert!(!without.contains(is_control), "{text:?}: {without:?}");
-            // If `with` had another control character, or a color without an end, this would change it.
+            // Sanitizing `with` again would change it if it still had a control character, or a color that is not
+            // reset.
             assert_eq!((plain(&with), colored(&with)), (without.clone(), with.clone()), "{text:?}");
             let count = |text: &str| text.matches(['\n', '日']).count();
             assert_eq!((count(&text), count(&text)), (count(&without), count(&with)), "{text:?}");

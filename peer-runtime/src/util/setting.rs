@@ -1,7 +1,7 @@
 //! The one parser for the values of environment variables and flags.
 //!
-//! Letter case and surrounding white space do not matter, and an empty variable is unset. A parser's error describes the
-//! valid values, and [`variable`] adds the name.
+//! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A parser's error
+//! describes the valid values, and [`variable`] adds the variable's name.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -30,7 +30,8 @@ pub(crate) fn variable<T>(name: &str, parse: impl FnOnce(&str) -> Result<T, Stri
     parse(&text).map(Some).map_err(|valid| format!("{name} is `{text}`; set it to {valid}, or unset it"))
 }
 
-/// Whether a variable is set to anything but off. [`invalid_switches`] reports typing errors in our own switches.
+/// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports misspelled values of
+/// this crate's own switches.
 pub(crate) fn is_on(name: &str) -> bool {
     text(name).is_some_and(|text| !is_off(&text))
 }
@@ -39,7 +40,7 @@ pub(crate) fn is_off(text: &str) -> bool {
     switch(text) == Ok(false)
 }
 
-/// A sentence for each of [`SWITCHES`] that is neither on nor off.
+/// Returns an error message for each variable in [`SWITCHES`] whose value means neither on nor off.
 pub(crate) fn invalid_switches() -> impl Iterator<Item = String> {
     SWITCHES.iter().filter_map(|name| variable(name, switch).err())
 }
@@ -67,14 +68,15 @@ pub(crate) fn one_of<T: Copy>(text: &str, choices: &[(&str, T)]) -> Result<T, St
     chosen.map(|(_, value)| *value).ok_or_else(|| choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("|"))
 }
 
-/// Parses a time limit. A plain number counts seconds, and off is `Duration::MAX`. The macros accept the same values.
+/// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros accept the same
+/// values.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     if is_off(text) {
         return Ok(Duration::MAX);
     }
     let duration = match text.trim().parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
-        // In upper case, `M` would be months.
+        // Convert to lower case first, since humantime reads an upper-case `M` as months.
         Err(_) => humantime::parse_duration(&text.to_lowercase()).ok(),
     };
     duration.filter(|duration| !duration.is_zero()).ok_or_else(|| "a time such as 90s, 1m30s or off".to_owned())

@@ -1,4 +1,4 @@
-//! Starts the threads of this crate, and blocks those of the user.
+//! Starts this crate's threads, and blocks a user's thread on a future.
 
 use std::future::Future;
 use std::io;
@@ -10,19 +10,20 @@ use std::thread::{self, Builder, Thread};
 /// The stack size of a thread that runs calls: as much as a main thread usually has.
 pub(crate) const CALL_STACK: usize = 8 << 20;
 
-/// Runs `run` on a thread named `name`. Boxes the function: std's code for a thread would be compiled for each type.
+/// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not compiled once per
+/// closure type.
 pub(crate) fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new().name(name.to_owned()).spawn(run).map(drop)
 }
 
-/// Runs `run` on a new thread, and waits for its result. For a thread that is panicking or has lost its thread-locals. `None`
-/// if no thread can be started, or if it panics.
+/// Runs `run` on a new thread, and waits for its result. Use it when the current thread is panicking or its
+/// thread-locals are destroyed. Returns `None` if no thread can be started, or if `run` panics.
 pub(crate) fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     Builder::new().name(name.to_owned()).spawn(run).ok()?.join().ok()
 }
 
-/// Does what [`spawn`] does, for a thread that runs calls.
+/// Like [`spawn`], but with the larger stack that a thread needs to run calls.
 pub(crate) fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new().name(name.to_owned()).stack_size(CALL_STACK).spawn(run).map(drop)

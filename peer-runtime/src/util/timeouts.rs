@@ -1,4 +1,5 @@
-//! Deadlines, their clock, and the durations that several modules share. Any other duration is beside its use.
+//! Deadlines, their clock, and the durations that several modules share. Other durations are defined where they are
+//! used.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -8,7 +9,8 @@ use tokio::time::MissedTickBehavior;
 use crate::util::mutex::Mutex;
 use crate::util::setting;
 
-/// A time-out that never expires. Every function of this crate that takes a time-out accepts it. OTP has `infinity`.
+/// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a time-out accepts
+/// this value.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -17,33 +19,38 @@ use crate::util::setting;
 /// ```
 pub const UNLIMITED: Duration = Duration::MAX;
 
-/// From the start of a peer until it reports `started`.
+/// How long a peer may take from its start until it reports `started`.
 pub(crate) const BOOT: Duration = Duration::from_secs(15);
-/// A call, from its first poll until its reply; also the wait for a message in a mailbox.
+/// How long a call may take from its first poll until its reply. Also the time-out for receiving a message from a
+/// mailbox.
 pub(crate) const CALL: Duration = Duration::from_secs(5);
-/// At a barrier, from an arrival until all others have arrived; less than `TIMETRAP`, since its error says more.
+/// How long a member waits at a barrier for all others to arrive. It is shorter than `TIMETRAP`, since the barrier's
+/// error is more informative.
 pub(crate) const BARRIER: Duration = Duration::from_secs(30);
-/// Until the names of a backtrace are resolved. The first backtrace of a process takes up to a second of work, on a
-/// busy machine far longer.
+/// How long resolving the symbols of a backtrace may take. The first backtrace of a process needs up to a second, and
+/// far longer on a busy machine.
 pub(crate) const BACKTRACE: Duration = Duration::from_secs(30);
-/// `Shutdown::Halt`: until the halted process is gone; then it is killed.
+/// How long `Shutdown::Halt` waits for the process to exit before killing it.
 pub(crate) const HALT: Duration = Duration::from_secs(5);
-/// The same for a server, which may close all descriptors as a daemon does, and fail later. Less than [`CALL`].
+/// How long a server may take to exit after its control connection has closed. A server may close all descriptors, as a
+/// daemon does, and fail only later. Shorter than [`CALL`].
 pub(crate) const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
-/// From the failure of a test until the I/O thread has read what had arrived by then; far more than it needs.
+/// How long the I/O thread may take to read the input that had arrived when a test failed. This is far more than it
+/// needs.
 pub(crate) const READ: Duration = Duration::from_secs(1);
-/// From SIGKILL until a process has ended.
+/// How long a process may take to exit after SIGKILL.
 pub(crate) const KILLED: Duration = Duration::from_secs(5);
-/// From a request to the keeper until its answer; far more than it needs.
+/// How long the keeper may take to answer a request. This is far more than it needs.
 pub(crate) const KEEPER_ANSWER: Duration = Duration::from_secs(15);
-/// From an interrupt until all cleanup has ended. Each cleanup gets half of the remaining time.
+/// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining time.
 pub(crate) const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
-/// How much earlier than the recorded start of a process its first file may be dated.
+/// The tolerance for comparing a file's modification time with the recorded start time of a process.
 #[cfg(feature = "harness")]
 pub(crate) const FILE_TIME: Duration = Duration::from_millis(100);
-/// After an interrupt: how long the run waits for a thread that blocks, and the least time for each cleanup.
+/// How long the run waits for a blocked thread after an interrupt. Also the minimum time for each cleanup step.
 pub(crate) const BLOCKED_INTERRUPTED: Duration = Duration::from_millis(500);
-/// The time for a cleanup that starts now, after an interrupt at `at` on the clock of [`now`].
+/// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on the clock of
+/// [`now`].
 pub(crate) fn interrupt_grace(at: Instant) -> Duration {
     whole_tenths(INTERRUPT_GRACE.saturating_sub(now() - at) / 2).max(BLOCKED_INTERRUPTED)
 }
@@ -52,55 +59,59 @@ pub(crate) fn whole_tenths(duration: Duration) -> Duration {
     const TENTH: Duration = Duration::from_millis(100);
     TENTH.saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
-/// From the orderly end of a process until the keeper ends its descendants, too.
+/// How long the keeper waits after a process has exited in an orderly way, before it kills the process's descendants.
 pub(crate) const LEAVE: Duration = Duration::from_millis(100);
-/// Until the next attempt, where no event reports progress: in a keeper, and in a node that waits for its main.
+/// The polling interval where no event reports progress: in the keeper, and in a node that waits for its `main`.
 pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// How long an origin may ask the nodes of a failed test what they were doing.
+/// How long an origin may spend asking the nodes of a failed test what they were doing.
 pub(crate) const QUESTIONS: Duration = Duration::from_secs(5);
-/// How long a test may take to find out where it waits.
+/// How long a test may take to report the source location at which it is waiting.
 pub(crate) const PLACE: Duration = Duration::from_secs(2);
-/// How long a node that crashes waits for its origin to look at it.
+/// How long a crashing node waits for its origin to inspect it.
 pub(crate) const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
-/// From the end of a crashed node until its frames have names. Less than [`GONE`], which includes it on another host.
+/// How long symbolizing a crashed node's stack frames may take after the node has exited. Shorter than [`GONE`], which
+/// includes this time for a node on another host.
 pub(crate) const NAMES: Duration = Duration::from_secs(8);
 /// How long a suspect thread or task is watched for progress.
 #[cfg(stacks)]
 pub(crate) const PROGRESS: Duration = Duration::from_millis(200);
-/// How long the threads of a node may take to stop for a look at their stacks.
+/// How long the threads of a node may take to stop so that their stacks can be captured.
 #[cfg(stacks)]
 pub(crate) const STOPPED: Duration = Duration::from_millis(500);
-/// From SIGSTOP until the next check of processes that still run, if no new one was found.
+/// The delay before processes that still run after SIGSTOP are checked again, if the last search found no new process.
 pub(crate) const STOP_POLL: Duration = Duration::from_millis(1);
-/// From SIGSTOP until a paused peer and all its descendants are stopped.
+/// How long a paused peer and all its descendants may take to stop after SIGSTOP.
 pub(crate) const PAUSED: Duration = Duration::from_secs(5);
-/// From the end of a process until everything below it has ended; the keeper gives up after [`KILLED`].
+/// How long the descendants of a process may take to exit after the process itself has exited. The keeper gives up on
+/// them after [`KILLED`].
 pub(crate) const GONE: Duration = Duration::from_secs(10);
-/// A program's TCP port: until it has answered one attempt to connect.
+/// The time-out for one attempt to connect to a program's TCP port.
 pub(crate) const ANSWER: Duration = Duration::from_secs(1);
-/// After a TCP connection could not be accepted: until the next attempt.
+/// The delay before retrying after accepting a TCP connection has failed.
 pub(crate) const ACCEPT_AGAIN: Duration = Duration::from_millis(10);
-/// In a halting node: until all queued messages are sent.
+/// How long a halting node may take to send all its queued messages.
 pub(crate) const LAST_WORDS: Duration = Duration::from_secs(2);
-/// Erlang distribution: until EPMD has answered a request.
+/// How long EPMD, the Erlang port mapper, may take to answer a request.
 pub(crate) const EPMD: Duration = Duration::from_secs(5);
-/// Erlang distribution: how long a connected node may be silent, within a quarter. OTP's `net_ticktime`.
+/// How long a node connected by Erlang distribution may stay silent, give or take a quarter of this time. This is OTP's
+/// `net_ticktime`.
 const TICKTIME: Duration = Duration::from_secs(60);
-/// The shortest `net_ticktime` that OTP takes.
+/// The shortest `net_ticktime` that OTP accepts.
 pub(crate) const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
-/// Between two heartbeats, on connections that can be half-open.
+/// The interval between heartbeats on connections that can become half-open.
 const HEARTBEAT: Duration = Duration::from_secs(5);
-/// The same while a debugger may stop nodes: effectively never.
+/// The heartbeat interval while a debugger may stop nodes. It is so long that heartbeats are effectively off.
 const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
 /// The environment variable that sets [`HEARTBEAT`], in milliseconds. Only the tests of this project use it.
 const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub(crate) const HEARTBEATS_MISSED: u32 = 3;
-/// From the start of a test until the first, the second and the third report that it is still running.
+/// The times after a test's start at which the first three reports say that it is still running.
 pub(crate) const LONG_TEST: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(60)];
-/// After the last of [`LONG_TEST`]: between two further reports.
+/// The interval between further reports, after the last report in [`LONG_TEST`].
 pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
-/// When the next report of a long test is due, after `reports` of them: [`LONG_TEST`], and then [`LONG_TEST_EACH`].
+/// Returns the running time at which a long test is reported next, given that `reports` reports were already made. The
+/// schedule is [`LONG_TEST`], and then every [`LONG_TEST_EACH`].
 pub(crate) fn long(reports: u32) -> Duration {
     let [first, second, third] = LONG_TEST;
     match reports {
@@ -109,20 +120,22 @@ pub(crate) fn long(reports: u32) -> Duration {
         more => third.saturating_add(LONG_TEST_EACH.saturating_mul(more - 2)),
     }
 }
-/// How long all bundles are kept, even if there are more than ten runs: one may still be running.
+/// The minimum time for which a bundle is kept, even if there are more than ten runs, since its run may still be in
+/// progress.
 #[cfg(feature = "harness")]
 pub(crate) const BUNDLES_KEPT: Duration = Duration::from_secs(60 * 60);
 
 /// How often the I/O thread reads the clock of all deadlines.
 const TICK: Duration = Duration::from_millis(250);
-/// The longest time between two readings of that clock on a busy machine. After a longer time, this process was
-/// stopped.
+/// The longest expected gap between two readings of the deadline clock, even on a busy machine. A longer gap means that
+/// this process was stopped.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
 /// The clock of all deadlines. It stops while this process is stopped, for example by Ctrl-Z or a debugger.
 #[derive(Debug)]
 struct Clock {
-    /// When it was last read; `None` in a process without an I/O thread, where it equals the clock of the machine.
+    /// When the clock was last read. `None` in a process without an I/O thread, where this clock equals the machine's
+    /// clock.
     looked: Option<Instant>,
     stood_still: Duration,
 }
@@ -136,7 +149,8 @@ pub(crate) fn now() -> Instant {
     if let Some(looked) = clock.looked {
         let since = now.saturating_duration_since(looked);
         if since > BETWEEN_LOOKS {
-            // One `TICK` counts, so that deadlines pass even if the process hardly ever gets a processor.
+            // Still count one `TICK` of the gap, so that deadlines eventually pass even if the process rarely gets a
+            // processor.
             clock.stood_still += since - TICK;
         }
         clock.looked = Some(now);
@@ -166,7 +180,8 @@ impl Deadline {
         if timeout == UNLIMITED { Self(None) } else { Self(now().checked_add(timeout)) }
     }
 
-    /// The deadline of a limit that a test can set. It never passes if a debugger will stop a node.
+    /// Returns the deadline for a time limit that a test can configure. The deadline never passes if `PEER_DEBUG`
+    /// selects a node for debugging.
     pub(crate) fn of_user(limit: Duration) -> Self {
         Self::after(if debugged().is_some() { UNLIMITED } else { limit })
     }
@@ -189,8 +204,8 @@ impl Deadline {
         while !self.left().is_zero() {
             let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
         }
-        // Data that has arrived is read first. After this process was stopped, the kernel reports data one turn later
-        // than the timer.
+        // Yield, so that data that has already arrived is read first. After this process was stopped, the runtime
+        // learns of such data one turn later than of the timer.
         tokio::task::yield_now().await;
     }
 }
@@ -200,7 +215,8 @@ pub(crate) fn tenths(duration: Duration) -> String {
     format!("{:.1}s", duration.as_secs_f64())
 }
 
-/// The node that a debugger will stop: `PEER_DEBUG` is a part of its name. [`Deadline::of_user`] has no limits then.
+/// Returns the value of `PEER_DEBUG`, which is part of the name of the node that a debugger will stop. While it is set,
+/// the deadlines of [`Deadline::of_user`] never pass.
 pub(crate) fn debugged() -> Option<&'static str> {
     static DEBUGGED: LazyLock<Option<String>> =
         LazyLock::new(|| setting::text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
@@ -217,13 +233,14 @@ pub(crate) fn ticktime() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
 }
 
-/// The time after which a side that does not wait for heartbeats itself sends one.
+/// Returns the heartbeat interval without the exception for debugging. A side that does not itself wait for heartbeats
+/// sends them at this interval.
 pub(crate) fn beat() -> Duration {
     let asked = std::env::var(HEARTBEAT_MS).ok().and_then(|text| text.parse().ok());
     asked.filter(|millis| *millis > 0).map_or(HEARTBEAT, Duration::from_millis)
 }
 
-/// A duration for people: `5s`, `250ms`, `unlimited`.
+/// Formats a duration for display: `5s`, `250ms`, `unlimited`.
 pub(crate) fn display(duration: Duration) -> String {
     if duration == UNLIMITED { "unlimited".to_owned() } else { format!("{duration:?}") }
 }

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 /// Longer texts are shortened to this many bytes.
 pub(crate) const LIMIT: usize = 64 * 1024;
 
-/// Returns the text, or, if it has more than [`LIMIT`] bytes, its beginning and its end with a note of what is missing.
+/// Returns the text unchanged if it has at most [`LIMIT`] bytes. Otherwise returns its beginning and its end, with a
+/// note that says how many bytes were omitted.
 pub(crate) fn text(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return Cow::Borrowed(text);
@@ -15,7 +16,7 @@ pub(crate) fn text(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{head}\n[{} bytes are left out here]\n{}", tail - head.len(), &text[tail..]))
 }
 
-/// The whole characters within the first `longest` bytes.
+/// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character boundary.
 pub(crate) fn start(text: &str, longest: usize) -> &str {
     // `str::floor_char_boundary` does this from Rust 1.91 on.
     let end = (0..=longest.min(text.len())).rev().find(|at| text.is_char_boundary(*at));

@@ -1,4 +1,4 @@
-//! What POSIX cannot do or tell. The book's page on platforms lists the consequences.
+//! Stubs for the features that POSIX does not provide. The book's page on platforms lists the consequences.
 
 use std::ffi::{CStr, CString};
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 
-// Crash handlers. The exit status still reports the crash.
+// There are no crash handlers. The exit status still reports a crash.
 
 pub(crate) fn report_stack_overflow() {}
 pub(crate) fn watch_this_thread() {}
@@ -17,13 +17,13 @@ pub(crate) fn expect_exit() {}
 pub(crate) fn catch_crashes() {}
 pub(crate) fn save_last_words(_: CString, _: &'static OwnedFd) {}
 
-// Tuning.
+// Optional tuning, which is skipped here.
 
 pub(crate) fn set_process_name(_: &CStr) {}
 pub(crate) fn set_session_priority(_: i32) {}
 pub(crate) fn acknowledge(_: &OwnedFd) {}
 
-// Facts that callers can do without.
+// Optional information. These stubs return a neutral value.
 
 pub(crate) fn dies_with_parent() -> bool {
     false
@@ -95,7 +95,7 @@ pub(crate) fn is_listed_for_udp(_: u16) -> io::Result<bool> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-// Refusals.
+// Unsupported operations, which return an error.
 
 pub(crate) fn is_connected_to(_: &OwnedFd, _: u32) -> io::Result<bool> {
     let why = "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";

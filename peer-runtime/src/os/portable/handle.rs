@@ -9,7 +9,8 @@ use rustix::process::{Signal, kill_process};
 
 use crate::os::processes::{self, Seen};
 
-/// No event reports the end of such a process. The interval between two checks grows between these bounds.
+/// The shortest interval for polling a process, since no event reports the exit of a non-child. The interval grows up
+/// to `LONGEST`.
 const SHORTEST: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_millis(50);
 
@@ -33,7 +34,8 @@ impl ProcessHandle {
     fn has_ended(&self) -> bool {
         match Seen::read(self.0.pid) {
             Some(now) => now.started != self.0.started || now.has_ended(),
-            // The read also fails for lack of descriptors.
+            // The read also fails when this process is out of descriptors, so check separately whether the process is
+            // gone.
             None => processes::is_exiting(self.0.pid),
         }
     }

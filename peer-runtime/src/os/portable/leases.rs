@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 use crate::os::unix::secure_dir;
 
-/// macOS cannot lock a fifo, and no event reports that a plain file is unlocked.
+/// The interval for polling a lock. macOS cannot lock a fifo, and no event reports that a plain file was unlocked.
 pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -25,13 +25,13 @@ impl NameLease {
         // Not in `TMPDIR`, because all runs must find the same directory.
         let folder = PathBuf::from(format!("/tmp/peer-names-{}", rustix::process::geteuid().as_raw()));
         secure_dir::create_or_open(&folder)?;
-        // A name may contain a slash, and a file system may ignore case.
+        // Hex-encode the name, since it may contain a slash and the file system may ignore case.
         let path = folder.join(name.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
         loop {
             let file = File::create(&path)?;
             flock(&file, FlockOperation::NonBlockingLockExclusive)
                 .map_err(|error| if error == Errno::WOULDBLOCK { Errno::ADDRINUSE } else { error })?;
-            // The last holder may have removed the file between the two calls.
+            // The previous holder may have removed the file between `create` and `flock`. In that case, try again.
             let inode = file.metadata()?.ino();
             if fs::metadata(&path).is_ok_and(|now| now.ino() == inode) {
                 return Ok(Self { path, _file: file });
@@ -42,12 +42,12 @@ impl NameLease {
 
 impl Drop for NameLease {
     fn drop(&mut self) {
-        // A file that stays is unlocked, so its name is free, too.
+        // A failed removal is harmless: the file is unlocked when it is closed, which frees the name.
         let _ = fs::remove_file(&self.path);
     }
 }
 
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
-    // A build for glibc on the same machine expects a fifo at `path`.
+    // Use a different file name, because a glibc build on the same machine expects a fifo at `path`.
     access.write(true).create(true).custom_flags(libc::O_NOFOLLOW).open(path.with_extension("lock"))
 }

@@ -10,19 +10,22 @@ use crate::os::processes::{self, Seen};
 use crate::os::unix::process_tag::{self, ProcessTag};
 use crate::util::timeouts::STOP_POLL;
 
-/// The tags of all peers above a process, each followed by a comma. A peer may have peers of its own.
+/// The environment variable that lists the tags of all peers among a process's ancestors, each followed by a comma.
+/// There can be several tags, since a peer may start peers of its own.
 pub(super) const TAGS: &str = "PEER_TAGS";
-/// How long a process may take to load its program, and to show its environment.
+/// How long to wait for a process to finish `exec`, after which its environment can be read.
 const LOADING: Duration = Duration::from_secs(1);
-/// How often one search lists the processes. A listed process may start another one, and end before it is read.
+/// The maximum number of times that one search lists all processes. One listing is not enough: a listed process may
+/// start a child and exit before it is read.
 const LISTINGS: usize = 50;
 
 pub(crate) struct Orphans {
-    /// When the keeper started. No older process descends from it.
+    /// The keeper's start time. An older process cannot be a descendant of the keeper.
     since: u64,
-    /// The pid of each peer, which is also the id of its session, and its start time.
+    /// Each peer's pid and start time, by tag. The pid is also the id of the peer's session.
     peers: HashMap<ProcessTag, (u32, Option<u64>)>,
-    /// The result of the latest search. A process keeps the tag with which it was once found.
+    /// The processes that the latest search found, with their tags. A process keeps the tag with which it was first
+    /// found.
     known: BTreeMap<u32, (Seen, Option<ProcessTag>)>,
 }
 
@@ -40,7 +43,7 @@ impl Orphans {
         self.peers.remove(&tag);
     }
 
-    /// The topmost processes that belong to peers.
+    /// Lists the roots of the process trees that belong to peers.
     pub(crate) fn list(&mut self) -> Vec<u32> {
         if self.peers.is_empty() {
             return Vec::new();
@@ -79,14 +82,14 @@ impl Orphans {
     }
 
     fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
-        // Once a session is empty, an unrelated process may get its number.
+        // Once a session is empty, an unrelated process may reuse the session id as its pid.
         let is_reused = |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
         let peer = self.peers.iter().find(|(_, (pid, started))| *pid == seen.session && !is_reused(*pid, *started));
         peer.map(|(tag, _)| *tag).or_else(|| tags(seen.pid).into_iter().find(|tag| self.peers.contains_key(tag)))
     }
 }
 
-/// The variable for a new peer, as `NAME=value`.
+/// Returns the `PEER_TAGS` variable for a new peer, as `NAME=value`.
 pub(super) fn variable(tag: ProcessTag) -> String {
     format!("{TAGS}={}{tag},", env::var(TAGS).unwrap_or_default())
 }
@@ -95,7 +98,7 @@ fn tags(pid: u32) -> Vec<ProcessTag> {
     let begin = Instant::now();
     let environment = loop {
         match processes::environment(pid) {
-            // No event reports the end of an `exec`.
+            // Poll, since no event reports that an `exec` has finished.
             None if begin.elapsed() < LOADING && Seen::read(pid).is_some() => thread::park_timeout(STOP_POLL),
             read => break read.unwrap_or_default(),
         }
@@ -116,7 +119,8 @@ pub(crate) fn is_below_a_peer() -> bool {
     env::var_os(TAGS).is_some()
 }
 
-/// Kills the group of a peer whose keeper is lost. A search misses a server that overwrites its environment.
+/// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that overwrites its
+/// environment.
 pub(crate) fn kill_unkept(peer: u32) {
     // Fails if the group is empty.
     let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::KILL));

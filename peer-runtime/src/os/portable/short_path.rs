@@ -9,7 +9,7 @@ pub(crate) struct ShortPath(PathBuf);
 
 impl ShortPath {
     pub(crate) fn to(file: &Path) -> io::Result<Self> {
-        // `TMPDIR` may be long.
+        // Use `/tmp` directly, since the path in `TMPDIR` may be too long.
         let link = Path::new("/tmp").join(name::random_name(Some("peer-socket")));
         std::os::unix::fs::symlink(path::absolute(file)?, &link)?;
         Ok(Self(link))

@@ -1,4 +1,4 @@
-//! Spawns processes for the keeper, which has only one thread, and reports that one has ended.
+//! Spawns processes for the single-threaded keeper, and reports when a child has exited.
 
 use std::convert::Infallible;
 use std::ffi::{CString, c_char, c_int};
@@ -17,10 +17,10 @@ use crate::os::processes;
 use crate::os::unix::{SpawnPlan, Start, Step, exit_now, reset_signals};
 
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;
-/// [`spawn`] closes all descriptors anyway.
+/// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in the child anyway.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
 
-/// The writing end of [`SignalFd`].
+/// The write end of the pipe that [`SignalFd`] reads.
 static CHILD_ENDED: AtomicI32 = AtomicI32::new(-1);
 
 #[derive(Debug)]
@@ -35,7 +35,8 @@ impl AsFd for SignalFd {
 /// Blocks every signal but SIGCHLD, whose handler writes to a pipe.
 pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     extern "C" fn notify(_: c_int) {
-        // SAFETY: a handler may write. The keeper drains the pipe, so the call succeeds and leaves `errno` alone.
+        // SAFETY: `write` is async-signal-safe. The keeper drains the pipe, so the call succeeds and leaves `errno`
+        // unchanged.
         unsafe { libc::write(CHILD_ENDED.load(Ordering::Relaxed), [0_u8].as_ptr().cast(), 1) };
     }
     reset_signals(processes::changed_signals());
@@ -57,7 +58,7 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
 
 pub(crate) fn close_from(_: &Start, first: u32) {
     for fd in open_descriptors().unwrap_or_default().into_iter().filter(|fd| fd.unsigned_abs() >= first) {
-        // SAFETY: before main, nothing in this process owns one of them.
+        // SAFETY: before `main`, nothing in this process owns any of these descriptors.
         unsafe { libc::close(fd) };
     }
 }
@@ -72,7 +73,8 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     let is_tag =
         |variable: &CString| variable.as_bytes().split(|byte| *byte == b'=').next() == Some(orphans::TAGS.as_bytes());
     let (args, env) = (pointers(plan.args), pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])));
-    // A successful `exec` closes the pipe. After a failure, it carries the step and the error.
+    // This pipe reports the outcome. A successful `exec` closes it. After a failure, the child writes the failed step
+    // and the error to it.
     let (mut outcome, mut report) = io::pipe().map_err(failed)?;
     let mut unwanted = open_descriptors().map_err(failed)?;
     unwanted.retain(|fd| *fd > libc::STDERR_FILENO && *fd != report.as_raw_fd());
@@ -89,7 +91,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     let mut bytes = Vec::new();
     let problem = outcome.read_to_end(&mut bytes).ok().and_then(|_| postcard::from_bytes(&bytes).ok());
     let Some((step, errno)) = problem else { return Ok(child) };
-    // SAFETY: a child of this process that is ending; nothing else waits for it.
+    // SAFETY: `pid` is a child of this process that is exiting, and nothing else waits for it.
     unsafe { libc::waitpid(pid, ptr::null_mut(), 0) };
     Err((step, io::Error::from_raw_os_error(errno)))
 }
@@ -110,7 +112,8 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
     }
     // Lowering the priority needs no permission.
     let _ = process::setpriority_process(None, plan.nice);
-    // SAFETY: the calls take any number, and zeroes are an empty set. The child drops no owner of these descriptors.
+    // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The child never drops the
+    // values that own these descriptors.
     unsafe {
         if let Some(mask) = plan.umask {
             libc::umask(mask as libc::mode_t);

@@ -1,4 +1,4 @@
-//! Wakes the threads that share a connection. Without epoll, more of them wake than have work.
+//! Wakes the threads that share a connection. Without epoll, some threads wake up although there is no work for them.
 
 use std::io;
 use std::net::TcpStream;
@@ -28,7 +28,7 @@ impl Wakeups {
         self.changed.notify_one();
     }
 
-    /// Wakes a thread at once. It then waits for the bytes in its read.
+    /// Wakes a thread immediately. The thread then blocks in its read until bytes arrive.
     pub(crate) fn wake_on_input(&self) {
         self.wake();
     }
@@ -49,6 +49,6 @@ impl Arrivals {
         Ok(polls[0].revents() != PollFlags::IN)
     }
 
-    /// `poll` repeats an event by itself.
+    /// Does nothing: `poll` is level-triggered, so it reports unread input again anyway.
     pub(crate) fn repeat(&self, _: &TcpStream) {}
 }

@@ -1,4 +1,4 @@
-//! The processes of macOS, from libproc and sysctl(3). Both refuse the processes of other users.
+//! Reads the process table of macOS through libproc and sysctl(3). Both deny access to the processes of other users.
 
 use std::ffi::{OsString, c_int};
 use std::io;
@@ -13,7 +13,7 @@ const TRACED: u32 = 2;
 const EXITING: u32 = 4;
 /// Makes `proc_pidinfo` find zombies, too.
 const WITH_ZOMBIES: u64 = 1;
-/// More processes than there are pids.
+/// The capacity of the buffer for listing pids. It exceeds the number of possible pids.
 const PIDS: usize = 100_000;
 
 /// A process, as the kernel showed it a moment ago.
@@ -22,17 +22,17 @@ pub(crate) struct Seen {
     pub(crate) pid: u32,
     pub(crate) parent: u32,
     pub(crate) group: u32,
-    /// 0 once it has ended.
+    /// The session id, or 0 once the process has exited.
     pub(crate) session: u32,
     state: u32,
-    /// Microseconds since 1970. Together with its pid this identifies the process.
+    /// The start time, in microseconds since 1970. Together with the pid, it identifies the process.
     pub(crate) started: u64,
 }
 
 impl Seen {
     pub(crate) fn read(pid: u32) -> Option<Self> {
         let info = info(pid).ok()?;
-        // SAFETY: it takes any number.
+        // SAFETY: `getsid` accepts any pid.
         let session = u32::try_from(unsafe { libc::getsid(pid.cast_signed()) }).unwrap_or_default();
         let started = info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec;
         Some(Self { pid, parent: info.pbi_ppid, group: info.pbi_pgid, session, state: info.pbi_status, started })
@@ -70,7 +70,7 @@ pub(crate) fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
     // SAFETY: the call takes the size of the buffer in bytes. It returns the number of pids.
     let count = unsafe { libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int) };
-    // The kernel lists the newest first, and itself as 0.
+    // The kernel lists the newest process first, and includes itself with pid 0.
     pids.into_iter().take(usize::try_from(count).unwrap_or_default()).rev().filter(|pid| *pid != 0)
 }
 
@@ -90,9 +90,10 @@ pub(crate) fn arguments(pid: u32) -> Vec<Vec<u8>> {
     arguments_and_environment(pid).unwrap_or_default().0
 }
 
-/// Empty for a program that System Integrity Protection restricts.
+/// Returns the environment of a process. It is empty for a program that System Integrity Protection restricts.
 pub(crate) fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // The call also fails in the middle of an `exec`.
+    // The `sysctl` also fails during an `exec`. Return `None` then, and an empty environment only if the process is
+    // exiting.
     arguments_and_environment(pid).map(|(_, environment)| environment).or_else(|| is_exiting(pid).then(Vec::new))
 }
 
@@ -101,7 +102,7 @@ type Strings = Vec<Vec<u8>>;
 /// `KERN_PROCARGS2` returns the number of arguments, the path of the executable, zeroes, and then C strings.
 fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
     let mut name = [libc::CTL_KERN, libc::KERN_PROCARGS2, pid.cast_signed()];
-    // SAFETY: it takes any name. A larger buffer would be refused.
+    // SAFETY: `sysconf` accepts any name. The size is `ARG_MAX` because `sysctl` would reject a larger buffer.
     let mut size = usize::try_from(unsafe { libc::sysconf(libc::_SC_ARG_MAX) }).ok()?;
     let mut buffer = vec![0_u8; size];
     // SAFETY: the kernel writes at most `size` bytes, and sets `size` to their number.
@@ -121,7 +122,7 @@ pub(crate) fn executable(pid: u32) -> PathBuf {
     OsString::from_vec(path).into()
 }
 
-/// The only call that reads the umask changes it for all threads.
+/// Returns `None`: the only call that reads the umask also changes it for all threads.
 pub(crate) fn own_umask() -> Option<u32> {
     None
 }
@@ -130,7 +131,8 @@ pub(crate) fn changed_signals() -> Option<u64> {
     None
 }
 
-/// After a rebuild this is another file. The build id of a node then shows that.
+/// Returns the path of this executable. After a rebuild, the path leads to a different file, which a node's build id
+/// then reveals.
 pub(crate) fn own_executable() -> &'static Path {
     static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
         // The kernel has no path for a deleted file.

@@ -22,11 +22,11 @@ pub(crate) struct Seen {
     pub(crate) parent: u32,
     pub(crate) group: u32,
     pub(crate) session: u32,
-    /// The state of its first thread.
+    /// The state letter of the process's main thread.
     state: u8,
-    /// Threads that have not ended; the first one always counts.
+    /// The number of threads that have not exited. The main thread is always counted.
     threads: u32,
-    /// When it started: together with its pid it identifies the process.
+    /// The start time of the process. Together with the pid, it identifies the process.
     pub(crate) started: u64,
 }
 
@@ -41,25 +41,25 @@ impl Seen {
         let parent = fields.next()?.parse().ok()?;
         let group = fields.next()?.parse().ok()?;
         let session = fields.next()?.parse().ok()?;
-        // The 20th and the 22nd field of all.
+        // The thread count is field 20 of the `stat` file, and the start time is field 22.
         let threads = fields.nth(13)?.parse().ok()?;
         let started = fields.nth(1)?.parse().ok()?;
         Some(Self { pid, parent, group, session, state, threads, started })
     }
 
-    /// Whether it has ended, and its parent has not reaped it.
+    /// Whether the process is a zombie: it has exited, but its parent has not reaped it.
     pub(crate) fn has_ended(&self) -> bool {
         // The first thread of a process may end before the others.
         matches!(self.state, b'Z' | b'X') && self.threads <= 1
     }
 
-    /// Whether a signal has stopped it.
+    /// Whether a signal has stopped the process.
     pub(crate) fn is_stopped(&self) -> bool {
         self.state == b'T' && self.stands_still()
     }
 
-    /// Whether none of its threads runs, after SIGSTOP. A thread that waits in the kernel stops before it returns from
-    /// there.
+    /// Whether SIGSTOP has taken effect, so that no thread of the process runs. A thread in an uninterruptible wait
+    /// counts as stopped, since it stops before it returns from the kernel.
     pub(crate) fn stands_still(&self) -> bool {
         let still = |state: u8| matches!(state, b'T' | b't' | b'D' | b'Z' | b'X');
         if self.threads <= 1 {
@@ -72,13 +72,14 @@ impl Seen {
     }
 }
 
-/// Whether a process is ending or has ended. The kernel sets the flag before it closes the files of the process, so no
-/// other process can notice the end earlier.
+/// Whether a process is exiting or has exited. The kernel sets the exiting flag before it closes the process's files,
+/// so this is true before any other process can notice the exit.
 pub(crate) fn is_exiting(pid: u32) -> bool {
     match fs::read(format!("/proc/{pid}/stat")) {
         // The first thread of a process may end long before the others.
         Ok(stat) => is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat)),
-        // The process was reaped before or during the read. Any other error says nothing about it.
+        // These two errors mean that the process was reaped before or during the read. Any other error says nothing
+        // about the process.
         Err(error) => matches!(error.raw_os_error().map(Errno::from_raw_os_error), Some(Errno::NOENT | Errno::SRCH)),
     }
 }
@@ -88,10 +89,11 @@ fn thread_stats(pid: u32) -> impl Iterator<Item = Vec<u8>> {
     threads.filter_map(|thread| fs::read(thread.path().join("stat")).ok())
 }
 
-/// The kernel ends a process by making SIGKILL pending in each of its threads.
+/// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel ends a process by
+/// making SIGKILL pending in each of its threads.
 fn is_thread_exiting(stat: &[u8]) -> bool {
     let Some(mut fields) = after_name(stat) else { return false };
-    // The 9th and the 31st field of all.
+    // The flags are field 9 of the `stat` file, and the pending signals are field 31.
     let [flags, pending] =
         [6, 21].map(|skipped| fields.nth(skipped).and_then(|it| it.parse::<u32>().ok()).unwrap_or(0));
     flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
@@ -99,7 +101,7 @@ fn is_thread_exiting(stat: &[u8]) -> bool {
 
 /// The fields of a `stat` file after the name.
 pub(crate) fn after_name(stat: &[u8]) -> Option<std::str::SplitAsciiWhitespace<'_>> {
-    // The name, in parentheses, may contain anything.
+    // Search for the last `)`, since the parenthesized process name may contain any character.
     let rest = &stat[stat.iter().rposition(|byte| *byte == b')')? + 1..];
     Some(std::str::from_utf8(rest).ok()?.split_ascii_whitespace())
 }
@@ -109,7 +111,8 @@ pub(crate) fn all() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
-/// When a process started, in whole seconds. Each process of a run gets the same result.
+/// Returns the start time of a process, in whole seconds. All processes of a run compute the same value for a given
+/// pid.
 pub(crate) fn start_time(pid: u32) -> SystemTime {
     let kernel = fs::read_to_string("/proc/stat").unwrap_or_default();
     let boot = kernel.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or_default();
@@ -133,7 +136,7 @@ pub(crate) fn changed_signals() -> Option<u64> {
     own_status(["SigIgn:", "SigCgt:"], 16).map(|[ignored, handled]| ignored | handled)
 }
 
-/// Numbers of the `status` file of this process.
+/// Reads numeric fields from `/proc/self/status`.
 fn own_status<const N: usize>(fields: [&str; N], radix: u32) -> Option<[u64; N]> {
     // The file reports no size, so `fs::read` would need several small reads.
     let mut status = Vec::with_capacity(4 << 10);
@@ -153,14 +156,16 @@ pub(crate) fn arguments(pid: u32) -> Vec<Vec<u8>> {
     strings(&fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default())
 }
 
-/// The variables with which a process executed its program, each as `NAME=value`. `None` if that is not known yet.
+/// Returns the environment with which a process executed its program, as `NAME=value` entries. Returns `None` while an
+/// `exec` is in progress.
 #[cfg(not(linux_backend))]
 pub(crate) fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // The address of the stack is new for each program, and that of the code is 0 until the program is loaded.
+    // The memory layout reveals a concurrent `exec`: the stack address changes with each program, and the code address
+    // is 0 until the program is loaded.
     let layout = || {
         let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
         let mut fields = after_name(&stat)?.map(|field| field.parse::<u64>().ok());
-        // The size of its memory, its code and its stack: the 23rd, the 26th and the 28th field of all.
+        // The memory size, the code address and the stack address are fields 23, 26 and 28 of the `stat` file.
         Some((fields.nth(20)?? > 0, fields.nth(2)??, fields.nth(1)??))
     };
     let before = layout();
@@ -177,9 +182,10 @@ pub(crate) fn executable(pid: u32) -> PathBuf {
     format!("/proc/{pid}/exe").into()
 }
 
-/// The file that this process runs, even if its path now leads to another file: a rebuild cannot mix versions.
+/// Returns a path to the running executable. It leads to the same file even after a rebuild has replaced the original
+/// path, so versions cannot get mixed.
 pub(crate) fn own_executable() -> &'static Path {
-    // Under valgrind, executing that link would run valgrind's tool.
+    // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path there.
     static UNDER_VALGRIND: LazyLock<Option<PathBuf>> = LazyLock::new(|| valgrind::is_running().then(name::own_path));
     UNDER_VALGRIND.as_deref().unwrap_or(Path::new("/proc/self/exe"))
 }

@@ -1,5 +1,5 @@
-//! Kills a subtree of processes, which may start others at the same time. Stops all of them until a search finds no new
-//! one, and then kills them.
+//! Kills a process subtree whose members may be starting new processes. It first stops the processes until a search
+//! finds no new ones, and then kills them all.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -14,11 +14,12 @@ use crate::os::ProcessHandle;
 use crate::os::processes::{self, Seen, pid};
 use crate::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
 
-/// The most searches of one step: something may start processes as fast as they are stopped.
+/// The maximum number of searches per step. The limit is needed because processes may be started as fast as they are
+/// stopped.
 const ROUNDS: usize = 200;
-/// How many processes are polled for their end at once.
+/// The maximum number of processes that are polled for their exit at once.
 const AWAITED: usize = 16;
-/// The most leaked processes that are reported.
+/// The maximum number of leaked processes that are reported.
 const REPORTED: usize = 200;
 
 /// The argument that makes a process a keeper.
@@ -31,11 +32,11 @@ type Key = (u32, u64);
 pub(crate) struct LeakedProcess {
     pub(crate) pid: u32,
     pub(crate) command: String,
-    /// It stayed in the process group of the peer.
+    /// Whether the process was still in the peer's process group.
     pub(crate) in_group: bool,
-    /// Pids and command lines of those ancestors that outlived the peer, too, nearest first.
+    /// The pids and command lines of the process's ancestors that also outlived the peer, nearest first.
     pub(crate) ancestors: Vec<(u32, String)>,
-    /// It survived SIGKILL.
+    /// Whether the process survived SIGKILL.
     pub(crate) alive: bool,
 }
 
@@ -46,7 +47,7 @@ pub(crate) struct SubtreeKill {
     /// The killed processes; `None` for the keeper of a nested origin and its descendants, which would have ended
     /// anyway.
     killed: HashMap<Key, Option<LeakedProcess>>,
-    /// The process group of the peer that leaked them; without one they are not reported.
+    /// The process group of the peer that leaked the processes. If it is `None`, the processes are not reported.
     group: Option<u32>,
     deadline: Deadline,
     /// Whether the last step found a new process.
@@ -98,13 +99,13 @@ impl SubtreeKill {
         if self.group.is_some() {
             let mut commands = Commands::default();
             for process in found.iter().take(REPORTED.saturating_sub(self.killed.len())) {
-                // Before the kill, since a killed process has no command line.
+                // Describe the process before killing it, since a killed process has no command line.
                 self.killed.entry(process.key()).or_insert_with(|| describe(process, self.group, &mut commands));
             }
         }
         signal_groups(found, Signal::KILL);
         for process in found {
-            // It may have ended, or belong to another user.
+            // Ignore errors: the process may have exited, or may belong to another user.
             let _ = process.seen.signal(Signal::KILL);
         }
     }
@@ -140,7 +141,7 @@ impl SubtreeKill {
         }
     }
 
-    /// Whether the remaining processes cannot be killed.
+    /// Whether to give up on the remaining processes: the deadline has passed, and the last step found no new process.
     pub(crate) fn is_overdue(&self) -> bool {
         self.deadline.left().is_zero() && !self.growing
     }
@@ -161,7 +162,7 @@ impl Found {
     }
 }
 
-/// The command lines of stopped processes, each read once, and whether it is a keeper's.
+/// A cache that holds, for each stopped process, its command line and whether it is a keeper.
 #[derive(Default)]
 struct Commands(HashMap<u32, (String, bool)>);
 
@@ -184,13 +185,14 @@ fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Optio
     (!below_keeper).then(|| LeakedProcess { pid, command, in_group: Some(own_group) == group, ancestors, alive: false })
 }
 
-/// Signals the groups of processes, but not this process's own. All processes of a group descend from the same peer.
+/// Signals the process groups of the given processes, except this process's own group. This is safe because all members
+/// of a group descend from the same peer.
 fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
     let own = rustix::process::getpgrp();
     let members: HashMap<u32, Seen> = of.into_iter().map(|found| (found.seen.group, found.seen)).collect();
     for (group, member) in members {
         let Ok(id) = pid(group) else { continue };
-        // While a process is in the group, the number of the group is not reused.
+        // Check that the process is still in the group. While a group has a member, its id cannot be reused.
         let is_its = Seen::read(member.pid).is_some_and(|now| (now.started, now.group) == (member.started, group));
         if id != own && is_its {
             // The group may be empty, or belong to another user.

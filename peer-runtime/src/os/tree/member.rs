@@ -23,7 +23,7 @@ impl Seen {
     }
 }
 
-/// The command line of a process, or its name in brackets.
+/// Returns the command line of a process or, if that is empty, the process name in brackets.
 pub(super) fn command(pid: u32) -> String {
     let text = String::from_utf8_lossy(&processes::arguments(pid).join(&b' ')).replace(char::is_control, " ");
     match text.len() {

@@ -6,21 +6,22 @@ use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{Seen, all};
 
-/// The most ancestors of a process that are reported.
+/// The maximum number of ancestors that are reported per process.
 const ANCESTORS: usize = 16;
-/// How often to read the tags of all processes: a process that ends during one reading may have started others.
+/// The maximum number of scans for tagged processes. One scan is not enough, since a process that exits during a scan
+/// may have started others.
 const LOOKS: usize = 50;
 
 /// Where a search starts.
 #[derive(Clone, Debug)]
 pub(crate) enum Roots {
-    /// At the processes with these pids.
+    /// Start at the processes with these pids.
     Pids(Vec<u32>),
-    /// At all processes of this machine with one of these tags.
+    /// Start at all processes of this machine that have one of these tags.
     Tags(HashSet<ProcessTag>),
 }
 
-/// A process, and the pids of its ancestors, nearest first, up to its root.
+/// A process that a search has found, with the pids of its ancestors from its parent up to the search root.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
     pub(crate) seen: Seen,
@@ -67,7 +68,7 @@ impl Search {
             }
             let listed = children(seen.pid).into_iter().filter_map(Seen::read);
             let below: Vec<_> = listed.filter(|child| child.parent == seen.pid).collect();
-            // Pids are reused: these are its children only if it has been the same process all the time.
+            // Accept the children only if the parent's pid was not reused while they were being listed.
             if Seen::read(seen.pid).is_some_and(|now| now.started == seen.started) {
                 let path = std::iter::once(seen.pid).chain(ancestors.iter().copied());
                 let ancestors: Vec<u32> = path.take(ANCESTORS).collect();
@@ -81,18 +82,19 @@ impl Search {
     }
 }
 
-/// All processes with one of these tags, except this one.
+/// Finds all processes that have one of these tags, except the current process.
 fn with_tags(tags: &HashSet<ProcessTag>) -> Vec<Seen> {
     let own = std::process::id();
     for _ in 0..LOOKS {
         let mut pids: Vec<u32> = all().filter(|pid| *pid != own).collect();
-        // Newest first: if processes keep starting others and ending, the running one is among the newest.
+        // Check the newest pids first: in a chain of processes that each fork and exit, the live process is among the
+        // newest.
         pids.reverse();
         let mut vanished = false;
         let mut bear = |pid| {
             let seen = Seen::read(pid);
             let is_tagged = os::has_tag(pid, tags);
-            // If another process has the pid by now, the tag may belong to that one.
+            // Check that the pid was not reused meanwhile, since the tag would then belong to another process.
             let now = Seen::read(pid).filter(|now| seen.is_some_and(|seen| seen.started == now.started));
             vanished |= now.is_none();
             now.filter(|_| is_tagged)

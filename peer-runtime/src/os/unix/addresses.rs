@@ -4,12 +4,12 @@ use std::ffi::CStr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ptr;
 
-/// The addresses of all interfaces that are up. Leaves out those of IPv6 that mean something on one link only.
+/// Returns the addresses of all interfaces that are up, except link-local IPv6 addresses.
 pub(crate) fn addresses() -> Vec<IpAddr> {
     interfaces().into_iter().map(|(_, address)| address).collect()
 }
 
-/// The same addresses, each with the name of its interface.
+/// Returns the same addresses as `addresses`, each with the name of its interface.
 pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
     let mut list: *mut libc::ifaddrs = ptr::null_mut();
     let mut found = Vec::new();

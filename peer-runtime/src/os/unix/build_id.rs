@@ -14,7 +14,7 @@ pub(crate) fn build_id() -> u128 {
     static ID: OnceLock<u128> = OnceLock::new();
     *ID.get_or_init(|| match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
         Some(bytes) => hash(&bytes),
-        // A random id equals that of no other build, so all functions are called by name.
+        // A random id matches no other build, so all functions will be called by name.
         None => UnwrapErr(SysRng).random::<u128>(),
     })
 }

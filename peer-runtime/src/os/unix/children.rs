@@ -1,4 +1,4 @@
-//! How a child of the keeper begins and ends.
+//! Types and functions for spawning the keeper's children and detecting their exit.
 
 use std::ffi::CString;
 use std::os::fd::BorrowedFd;
@@ -10,19 +10,19 @@ use super::process_tag::ProcessTag;
 /// A process to spawn. It leads its own session and process group.
 #[derive(Debug)]
 pub(crate) struct SpawnPlan<'a> {
-    /// The files to try, in this order.
+    /// The paths to try to execute, in order.
     pub(crate) programs: &'a [CString],
     pub(crate) args: &'a [CString],
     pub(crate) env: &'a [CString],
     pub(crate) directory: BorrowedFd<'a>,
     pub(crate) directory_matters: bool,
-    /// Its standard descriptors. None of them may have the number of a standard descriptor.
+    /// The standard input, output and error of the new process. None of these descriptors may be numbered 0, 1 or 2.
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
-    /// Without it, the process has the umask of the keeper.
+    /// The umask of the new process. With `None`, it inherits the keeper's umask.
     pub(crate) umask: Option<u32>,
-    /// The paths of the namespaces that it joins.
+    /// The paths of the namespaces that the new process joins.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the origin refuses disks there"))]
@@ -46,7 +46,8 @@ pub(crate) enum Exit {
     Signal(i32),
 }
 
-/// The next child that has ended and is not reaped, and its exit.
+/// Returns the pid and exit status of a child that has exited but is not yet reaped. Neither blocks nor reaps the
+/// child.
 pub(crate) fn next_ended() -> Option<(u32, Exit)> {
     loop {
         // SAFETY: zeroes are a valid `siginfo_t`, which `waitid` fills in with the fields of a child.
@@ -56,11 +57,12 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
             if libc::waitid(libc::P_ALL, 0, &raw mut info, options) != 0 || info.si_pid() == 0 {
                 return None;
             }
-            // macOS passes on all bits of the argument of `exit`.
+            // Keep only the low 8 bits, since macOS reports all bits of the argument of `exit`.
             let (pid, status) = (info.si_pid().unsigned_abs(), info.si_status() & 0xff);
             match info.si_code {
                 libc::CLD_EXITED => return Some((pid, Exit::Status(status))),
-                // macOS may report a stop unasked, until a wait has consumed it.
+                // macOS may report a stopped child even without `WSTOPPED`, and repeats the report until a wait
+                // consumes it.
                 libc::CLD_STOPPED => libc::waitid(libc::P_PID, pid, &raw mut info, libc::WSTOPPED | libc::WNOHANG),
                 _ => return Some((pid, Exit::Signal(status))),
             };
@@ -68,10 +70,10 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
     }
 }
 
-/// Asks that the origin receives the syncs of a process, for its simulated disk.
+/// A request to intercept a process's sync calls and pass them to the origin, for a simulated disk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Intercept {
-    /// The name of the socket at which the origin waits.
+    /// The name of the socket on which the origin waits for the seccomp listener.
     pub(crate) inbox: Vec<u8>,
     pub(crate) with_writes: bool,
 }

@@ -1,27 +1,28 @@
-//! What a node that crashes writes to its console, for its origin: where to look.
+//! The notice that a crashing node writes to its console. It tells the origin where to find the crashing thread's
+//! stack.
 //!
-//! The node waits for the look, and its connection may be locked by the thread that crashes. So this is a line of the
-//! console, which the origin does not show.
+//! The node then waits until the origin has inspected it. The crashing thread may hold the lock on the control
+//! connection, so the notice is sent as a console line, which the origin does not display.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
-/// Begins the line. Programs do not print its first character.
+/// The prefix of a notice line. It starts with a control character that programs do not normally print.
 const MARK: &str = "\x1epeer looks at ";
-/// No line is longer: each of its four numbers has at most 16 digits.
+/// An upper bound on the length of a notice line. Each of its four numbers has at most 16 hex digits.
 const LONGEST: usize = 96;
 
 /// The program counter, the stack pointer, the frame pointer, and the link register if the processor has one.
 pub(crate) type FrameRegisters = [u64; 4];
 
-/// Where a thread crashes. Its node waits for `ToPeer::Seen`.
+/// The registers of a crashing thread. After sending this notice, the node waits for `ToPeer::Seen`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CrashNotice {
     pub(crate) registers: FrameRegisters,
 }
 
-/// A text of limited size, since a signal handler may not allocate.
+/// A fixed-size text buffer, since a signal handler must not allocate.
 pub(crate) struct Line {
     bytes: [u8; LONGEST],
     length: usize,
@@ -45,14 +46,15 @@ impl Write for Line {
 impl CrashNotice {
     pub(crate) fn line(&self) -> Line {
         let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; LONGEST], length: 0 });
-        // It always fits.
+        // This cannot fail, since the buffer is large enough for any notice.
         let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
         line
     }
 
-    /// Finds a notice in what a node printed, and where it is.
+    /// Finds a notice in a node's output. Returns its byte range and the parsed notice.
     pub(crate) fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
-        // All output passes here, and without optimization `contains` is much faster than the search below.
+        // A fast check, since all console output passes through here. Without optimization, `contains` is much faster
+        // than the search below.
         if !printed.contains(&MARK.as_bytes()[0]) {
             return None;
         }
@@ -73,7 +75,7 @@ pub(crate) struct NoticeJoiner {
 }
 
 impl NoticeJoiner {
-    /// Returns the output that can be passed on. Holds back its end if that may be the beginning of a notice.
+    /// Returns the output that can be passed on. Holds back trailing bytes that may be the beginning of a notice.
     pub(crate) fn push<'a>(&mut self, printed: &'a [u8]) -> Cow<'a, [u8]> {
         if self.held.is_empty() && unfinished_notice(printed).is_none() {
             return printed.into();
@@ -83,13 +85,13 @@ impl NoticeJoiner {
         joined.into()
     }
 
-    /// What is held back. When the console has ended, it is ordinary output.
+    /// Returns the bytes that are held back. Once the console has closed, they count as ordinary output.
     pub(crate) fn rest(&self) -> &[u8] {
         &self.held
     }
 }
 
-/// Where the end of `printed` begins to look like a notice without its line break.
+/// Returns the offset of a possible incomplete notice at the end of `printed`.
 fn unfinished_notice(printed: &[u8]) -> Option<usize> {
     let (mark, from) = (MARK.as_bytes(), printed.len().saturating_sub(LONGEST));
     let start = from + printed[from..].iter().rposition(|byte| *byte == mark[0])?;

@@ -7,7 +7,7 @@ use rustix::net::SendFlags;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// A send to a closed socket fails, and raises no SIGPIPE. rustix lacks this flag on macOS.
+/// The flag that makes a send to a closed socket fail without raising SIGPIPE. rustix lacks this flag on macOS.
 pub(crate) const SEND_QUIETLY: SendFlags = SendFlags::from_bits_retain(libc::MSG_NOSIGNAL.cast_unsigned());
 
 /// Registers a descriptor with the I/O thread, which must be the current runtime.
@@ -18,7 +18,7 @@ pub(crate) fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<Owned
 
 /// Makes a TCP socket writable only when the kernel has sent everything. Returns false for any other descriptor.
 pub(crate) fn be_writable_when_sent(socket: &OwnedFd) -> bool {
-    /// Of `netinet/tcp.h`. libc and socket2 lack it on macOS.
+    /// The socket option from `netinet/tcp.h`. libc and socket2 do not define it on macOS.
     const TCP_NOTSENT_LOWAT: i32 = if cfg!(target_os = "macos") { 0x201 } else { 25 };
     let bytes = 1_i32;
     // SAFETY: the option takes an integer of 4 bytes.

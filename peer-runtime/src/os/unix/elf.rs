@@ -1,4 +1,4 @@
-//! What the sections of an executable say about it, before it runs.
+//! Inspects the sections of an ELF executable without running it.
 
 use std::fs::File;
 use std::path::Path;
@@ -11,7 +11,7 @@ use object::{NativeEndian, ReadCache};
 pub(crate) struct Elf(ReadCache<File>);
 
 impl Elf {
-    /// Opens a path, or a name in `PATH`.
+    /// Opens an executable by its path, or by a name that is looked up in `PATH`.
     pub(crate) fn open(program: &Path) -> Option<Self> {
         let folders = if program.components().count() > 1 { ".".into() } else { std::env::var_os("PATH")? };
         let path = std::env::split_paths(&folders).map(|folder| folder.join(program)).find(|path| path.is_file())?;

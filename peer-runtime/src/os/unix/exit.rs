@@ -1,4 +1,4 @@
-//! The end of this process.
+//! Functions for exiting this process and registering exit handlers.
 
 /// Ends the process at once: no destructor, no `atexit` handler, nothing that could block.
 pub(crate) fn exit_now(status: i32) -> ! {
@@ -6,8 +6,9 @@ pub(crate) fn exit_now(status: i32) -> ! {
     unsafe { libc::_exit(status) }
 }
 
-/// Runs `run` when main returns or the process calls `exit`; also in a forked child that does.
+/// Runs `run` when `main` returns or the process calls `exit`. Forked children inherit the handler.
 pub(crate) fn at_exit(run: extern "C" fn()) {
-    // SAFETY: a function without arguments, which lives as long as the process. Without memory it is not registered.
+    // SAFETY: `run` takes no arguments, and lives as long as the process. Registration fails only if memory is
+    // exhausted.
     let _ = unsafe { libc::atexit(run) };
 }

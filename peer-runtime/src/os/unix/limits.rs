@@ -1,6 +1,6 @@
-//! What a process uses of its limits.
+//! Types that describe the resource usage of a process relative to its limits.
 
-/// An amount against its limit.
+/// The used amount of a resource, and its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Usage {
     pub(crate) used: u64,
@@ -14,7 +14,7 @@ impl Usage {
     }
 }
 
-/// What limits the memory of a process.
+/// A kind of limit on the memory of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the portable back end reads no limits"))]
 pub(crate) enum MemoryLimit {
@@ -30,18 +30,19 @@ pub(crate) enum MemoryLimit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Listener {
     pub(crate) port: u16,
-    /// The connections that wait for `accept`.
+    /// The number of connections that wait to be accepted.
     pub(crate) unaccepted: u64,
 }
 
-/// What a process and its descendants use. Each amount is that of the process that is nearest to its limit.
+/// The resource usage of a process and its descendants. For each resource, the value comes from the process that is
+/// closest to its limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// The open descriptors against `RLIMIT_NOFILE`.
+    /// The number of open descriptors, with `RLIMIT_NOFILE` as the limit.
     pub(crate) descriptors: Option<Usage>,
     /// The resident memory of the largest process, in bytes.
     pub(crate) resident: Option<u64>,
-    /// The limits that are set, in bytes.
+    /// The usage of each memory limit that is set, in bytes.
     pub(crate) memory: Vec<(MemoryLimit, Usage)>,
     pub(crate) listeners: Vec<Listener>,
 }

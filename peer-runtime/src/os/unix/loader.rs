@@ -1,26 +1,27 @@
 //! In a container, and on a host that lacks its libraries, this executable runs from a *portable copy*: a folder that also
 //! has its loader and its libraries.
 //!
-//! The loader finds the libraries by a variable. Programs of the host must not see it, so each process of this executable
-//! hides it at its start, and gives it only to the next one.
+//! The loader finds these libraries through `LD_LIBRARY_PATH`. The host's own programs must not see this setting. So
+//! each process of this executable removes the setting at startup, and passes it on only to other processes of this
+//! executable.
 
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
 use crate::os::{self, Start};
 
-/// The end of the path of a portable copy. In a container, it is the whole path.
+/// The suffix of a portable copy's path. In a container, this is the whole path.
 pub(crate) const PORTABLE: &str = "/peer-portable";
-/// The name of the copy of this executable.
+/// The file name of this executable in a portable copy.
 pub(crate) const EXECUTABLE: &str = "node";
 /// The name of the loader in a portable copy.
 pub(crate) const LOADER: &str = "ld.so";
-/// The variable that begins with the path of the portable copy.
+/// The environment variable that lists library directories. The portable copy is its first entry.
 pub(crate) const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
 
 static FOLDER: OnceLock<String> = OnceLock::new();
 
-/// The value of the variable that has `folder` before the `previous` value.
+/// Builds a value for `LD_LIBRARY_PATH` by prepending `folder` to the `previous` value.
 pub(crate) fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
     let mut path = OsString::from(folder);
     if let Some(previous) = previous.filter(|previous| !previous.is_empty()) {
@@ -29,7 +30,8 @@ pub(crate) fn library_path(folder: &str, previous: Option<OsString>) -> OsString
     path
 }
 
-/// Restores the previous value of the variable for this process and its children.
+/// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this process and its
+/// children.
 pub(crate) fn hide_variable(start: &Start) {
     let Ok(path) = std::env::var(LIBRARY_PATH) else { return };
     let (folder, previous) = path.split_once(':').unwrap_or((&path, ""));
@@ -42,7 +44,7 @@ pub(crate) fn hide_variable(start: &Start) {
     }
 }
 
-/// The variable, if a process of this executable needs it to start.
+/// Returns the name and value of the environment variable that a new process of this executable needs to start, if any.
 pub(crate) fn variable() -> Option<(&'static str, &'static str)> {
     Some((LIBRARY_PATH, FOLDER.get()?))
 }

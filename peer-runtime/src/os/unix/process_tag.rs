@@ -1,8 +1,10 @@
-//! Tags of a peer and all its descendants. They stay when a process changes its parent, session or environment.
+//! Tags that identify a peer and all its descendants. A process keeps its tag when it changes its parent, session or
+//! environment.
 //!
-//! On Linux, a tag is a soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. An administrator may have
-//! set that limit for all users, the hard limit included. So a tag is below the hard limit, and has a remainder that
-//! round numbers do not have. If the hard limit allows it, a tag is also larger than the numbers that people set.
+//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. An
+//! administrator may also have set this limit for all users, including the hard limit. So a tag is below the hard
+//! limit, and is recognized by a division remainder that round numbers do not have. If the hard limit allows it, a tag
+//! is also larger than any limit that people usually set.
 
 /// A tag of a peer and its descendants.
 pub(crate) type ProcessTag = u64;
@@ -11,7 +13,7 @@ pub(crate) type ProcessTag = u64;
 const DIVISOR: ProcessTag = 1009;
 const REMAINDER: ProcessTag = 312;
 
-/// With fewer tags than this a free one would be hard to find.
+/// The minimum number of tags that must fit below the hard limit. With fewer, an unused tag would be hard to find.
 const FEWEST: ProcessTag = 10_000;
 
 /// Tags above this are unique on this machine.
@@ -27,7 +29,7 @@ pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     (first + number % (end - first)) * DIVISOR + REMAINDER
 }
 
-/// Whether the soft limit `soft` is a tag, with the hard limit `hard`.
+/// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
     soft.is_some_and(|soft| soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard))
 }

@@ -1,6 +1,7 @@
-//! Searches bytes. Users build this crate without optimization, and the C library searches far faster.
+//! Searches byte strings with the C library's `memmem`. Users build this crate without optimization, so Rust code would
+//! be far slower.
 
-/// The offset of `part`.
+/// Returns the offset of the first occurrence of `part` in `bytes`.
 pub(crate) fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
     // SAFETY: both pointers are valid for their lengths.
     let found = unsafe { libc::memmem(bytes.as_ptr().cast(), bytes.len(), part.as_ptr().cast(), part.len()) };

@@ -12,7 +12,7 @@ pub(crate) fn create(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE).create(path)
 }
 
-/// Creates the directory, or uses an existing one that is as private.
+/// Creates a private directory, or accepts an existing directory if only this user can access it.
 pub(crate) fn create_or_open(path: &Path) -> io::Result<()> {
     match create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_secure(path) => Ok(()),
@@ -52,7 +52,8 @@ mod tests {
 
         fs::set_permissions(&own, Permissions::from_mode(0o770)).unwrap();
         assert!(create_or_open(&own).is_err());
-        // Only root can give a directory away, and only root owns `/`.
+        // Test a directory of another user. Root can create one with `chown`, and any other user can use `/`, which
+        // root owns.
         if rustix::process::geteuid().is_root() {
             fs::set_permissions(&own, Permissions::from_mode(MODE)).unwrap();
             std::os::unix::fs::chown(&own, Some(4711), None).unwrap();

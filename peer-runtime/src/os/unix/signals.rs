@@ -9,8 +9,8 @@ pub(crate) fn ignore_sigpipe() {
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
 }
 
-/// Gives each signal its default action. A signal that a parent ignored, as `nohup` does, would stay ignored in all
-/// descendants.
+/// Resets signals to their default actions: those in the bit set `changed`, or all if it is `None`. Otherwise a signal
+/// that a parent ignored, as `nohup` does, would stay ignored in all descendants.
 pub(in crate::os) fn reset_signals(changed: Option<u64>) {
     for signal in (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1)) {
         // SAFETY: SIG_DFL runs no code. The C library refuses its own signals, and those that do not exist.
@@ -20,14 +20,15 @@ pub(in crate::os) fn reset_signals(changed: Option<u64>) {
 
 /// Whether this process handles or ignores `signal`. Otherwise the default action applies.
 pub(crate) fn handles(signal: rustix::process::Signal) -> bool {
-    // SAFETY: zeroes are a valid `sigaction`, which the call fills in; without a new one it changes nothing.
+    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action, the call changes
+    // nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0 && action.sa_sigaction != libc::SIG_DFL
     }
 }
 
-/// Whether the processor raises this signal.
+/// Whether this signal results from a processor fault.
 pub(crate) fn is_trap(signal: i32) -> bool {
     matches!(signal, SIGSEGV | SIGBUS | SIGILL | SIGFPE)
 }

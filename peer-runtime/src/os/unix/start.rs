@@ -8,11 +8,11 @@ use crate::os::image;
 /// A function that the loader calls before main, with the arguments of main.
 pub(crate) type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *const c_char);
 
-/// Runs a function before main. On Linux it runs after the standard library's own constructor (number 99), which stores the
-/// arguments, and before all constructors without a number, so that their output is on the console.
+/// Runs a function before `main`. On Linux, it runs after the standard library's constructor (priority 99), which
+/// stores the arguments. It runs before all constructors without a priority, so that their output reaches the console.
 macro_rules! before_main {
     ($function:path) => {
-        // The unit tests contain this crate twice. The copy that `peer` links has the hook.
+        // The unit tests link this crate twice. Only the copy that `peer` depends on registers the hook.
         #[cfg_attr(test, expect(dead_code, reason = "the unit tests do not put it in the table"))]
         #[cfg_attr(not(test), used)]
         #[allow(unsafe_code, reason = "the table of constructors contains functions of exactly this type")]
@@ -48,7 +48,7 @@ impl Start {
         Self { argc, argv, envp, own }
     }
 
-    /// The arguments of main. With musl, `std::env::args` knows them only from main on.
+    /// Returns the command-line arguments. With musl, `std::env::args` does not have them until `main` starts.
     pub(crate) fn args(&self) -> Vec<OsString> {
         // SAFETY: `argv` has `argc` pointers.
         let pointers =
@@ -64,15 +64,18 @@ impl Start {
         if self.argv.is_null() {
             return;
         }
-        // `std` reads up to its count or a null pointer, whichever comes first.
+        // Shift the later arguments and the final null pointer down. `std` stops at a null pointer, so `argc` need not
+        // change.
         for at in index..count {
-            // SAFETY: before main there is one thread, and argv[0..=argc] is an array, the last of which is null.
+            // SAFETY: before `main` there is only one thread, and `argv[0..=argc]` is a valid array whose last element
+            // is null.
             unsafe { self.argv.add(at).write(self.argv.add(at + 1).read()) };
         }
     }
 
-    /// Runs the constructors that the loader would run after this one, in a process that never returns from it. Every node
-    /// needs them: they set up static objects of linked C++ libraries, and the tables of other crates.
+    /// Runs the constructors that the loader would run after the current one. This is for a process that never returns
+    /// from the current constructor. Every node needs them: they initialize static objects of linked C++ libraries, and
+    /// the tables of other crates.
     pub(crate) fn run_later_constructors(&self) {
         for address in image::constructors().into_iter().skip_while(|address| *address != self.own as usize).skip(1) {
             // SAFETY: it is a constructor of this executable, and the loader would call it next, with the same arguments.
@@ -81,14 +84,15 @@ impl Start {
     }
 }
 
-/// The arguments of main, which musl does not pass to constructors. There are none if the environment has been changed.
+/// Finds the arguments of `main` on the initial stack, since musl does not pass them to constructors. Returns no
+/// arguments if the environment has been modified.
 fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
     unsafe extern "C" {
         static environ: *mut *mut c_char;
     }
     let mut count = 0;
-    // SAFETY: an environment above this frame is on the initial stack. There, the System V ABI puts before it the number
-    // of arguments, their pointers, and a null pointer.
+    // SAFETY: if `environ` points above this stack frame, it points into the initial stack. There, the System V ABI
+    // places the argument count, the argument pointers and a null pointer directly before the environment.
     unsafe {
         if environ.addr() < (&raw const count).addr() {
             return (0, std::ptr::null_mut(), environ.cast());
@@ -102,12 +106,12 @@ fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
 
 /// Sets a variable of the environment.
 pub(crate) fn set_variable(_: &Start, name: &std::ffi::OsStr, value: &std::ffi::OsStr) {
-    // SAFETY: before main there is one thread, so no other reads the environment.
+    // SAFETY: before `main` there is only one thread, so no other thread reads the environment.
     unsafe { std::env::set_var(name, value) };
 }
 
 /// Removes a variable from the environment.
 pub(crate) fn remove_variable(_: &Start, name: &str) {
-    // SAFETY: before main there is one thread, so no other reads the environment.
+    // SAFETY: before `main` there is only one thread, so no other thread reads the environment.
     unsafe { std::env::remove_var(name) };
 }

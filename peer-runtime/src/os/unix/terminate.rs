@@ -1,4 +1,5 @@
-//! Defers a fatal signal until reports are written. Unlike tokio's handlers, this one yields to those of the user.
+//! Defers a fatal signal until the reports are written. Unlike tokio's signal handlers, this handler gives way to
+//! handlers that the user installs.
 
 use std::ffi::c_int;
 use std::os::fd::IntoRawFd;
@@ -8,7 +9,8 @@ use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 static SOCKET: AtomicI32 = AtomicI32::new(-1);
 static PROCESS: AtomicU32 = AtomicU32::new(0);
 
-/// Catches those of `signals` that have their default action, and writes the number of each to `writer` as a byte.
+/// Installs a handler for each of `signals` that still has its default action. The handler writes the signal number to
+/// `writer` as one byte.
 pub(crate) fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     PROCESS.store(std::process::id(), Ordering::SeqCst);
@@ -19,7 +21,8 @@ pub(crate) fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStr
 }
 
 fn handler(signal: c_int) -> libc::sighandler_t {
-    // SAFETY: zeroes are a valid `sigaction`, which the call fills in; without a new one it changes nothing.
+    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action, the call changes
+    // nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         libc::sigaction(signal, std::ptr::null(), &raw mut action);
@@ -29,7 +32,7 @@ fn handler(signal: c_int) -> libc::sighandler_t {
 
 #[inline(never)]
 extern "C" fn caught(signal: c_int) {
-    // A handler that the user installed later may call its predecessor.
+    // If the user has since installed a handler that chains to this one, leave the signal to the user's handler.
     if handler(signal) != caught as *const () as usize {
         return;
     }
@@ -43,7 +46,8 @@ extern "C" fn caught(signal: c_int) {
     }
 }
 
-/// Raises `signal` with its default action. Returns if this thread blocks it, and in the first process of a container.
+/// Raises `signal` with its default action. This function returns if the thread blocks the signal, or if this process
+/// is pid 1 of a container.
 pub(crate) fn die_of(signal: c_int) {
     // SAFETY: both calls take any signal, and are async-signal-safe.
     unsafe {

@@ -1,4 +1,5 @@
-//! A process under valgrind. Its executable is valgrind's tool, and its `LD_PRELOAD` has valgrind's libraries.
+//! Support for running under valgrind. The process's executable is then valgrind's tool, and `LD_PRELOAD` contains
+//! valgrind's libraries.
 
 use std::ffi::{OsStr, OsString};
 use std::sync::LazyLock;
@@ -12,7 +13,8 @@ pub(crate) fn is_running() -> bool {
     *IS_RUNNING
 }
 
-/// The value of a variable for a process that does not run under valgrind. `None` if only valgrind has set it.
+/// Removes valgrind's additions from an environment variable, for a new process that will not run under valgrind.
+/// Returns `None` if nothing else remains.
 pub(crate) fn without_valgrind(name: &OsStr, value: OsString) -> Option<OsString> {
     let Some(libraries) = value.to_str().filter(|_| name == PRELOAD && is_running()) else { return Some(value) };
     let others: Vec<_> = libraries.split(':').filter(|library| !library.contains(LIBRARY)).collect();

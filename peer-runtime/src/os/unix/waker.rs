@@ -3,7 +3,7 @@
 use std::mem::ManuallyDrop;
 use std::task::{Context, RawWaker, RawWakerVTable, Waker};
 
-/// What the data pointer of the waker refers to, for the time of one poll.
+/// The state behind the observing waker's data pointer. It lives for the duration of one poll.
 struct Observed<'a> {
     waker: &'a Waker,
     on_clone: &'a (dyn Fn() + Sync),
@@ -11,7 +11,7 @@ struct Observed<'a> {
 
 const TABLE: RawWakerVTable = RawWakerVTable::new(clone, wake_by_ref, wake_by_ref, |_| {});
 
-/// Calls `poll` with a waker that calls `on_clone` for each clone. The clones are clones of `waker`.
+/// Calls `poll` with a waker that calls `on_clone` whenever it is cloned. Each such clone is a plain clone of `waker`.
 pub(crate) fn poll_observed<T>(
     waker: &Waker,
     on_clone: &(dyn Fn() + Sync),

@@ -119,7 +119,7 @@ impl Caller {
 fn field(text: &str, name: &str, radix: u32) -> io::Result<u64> {
     let digits = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().last());
     u64::from_str_radix(digits.unwrap_or_default(), radix)
-        .map_err(|_| io::Error::other(format!("/proc lacks `{name}`")))
+        .map_err(|_| io::Error::other(format!("cannot read the field `{name}` from /proc")))
 }
 
 /// Sets the user and group with which this thread accesses files, if it may. Returns the previous ones.

@@ -183,7 +183,7 @@ fn move_up(fd: OwnedFd) -> io::Result<OwnedFd> {
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     match rustix::io::fcntl_dupfd_cloexec(&fd, LOWEST) {
         Err(Errno::INVAL) => Ok(fd), // The hard limit is too low for a high descriptor number.
-        Err(Errno::MFILE) => Err(io::Error::other("each file of a disk takes a descriptor: raise `ulimit -Hn`")),
+        Err(Errno::MFILE) => Err(io::Error::other("too many open files (one per file on a disk): raise `ulimit -Hn`")),
         moved => Ok(moved?),
     }
 }

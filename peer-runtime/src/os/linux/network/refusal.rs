@@ -31,7 +31,7 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
             Some(Errno::NOSPC) => "run `sudo sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000`",
             Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
             Some(Errno::INVAL) if fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() > 1) => {
-                "turn off what starts a thread before `main`, such as jemalloc's `background_thread`"
+                "disable anything that starts a thread before `main`, such as jemalloc's `background_thread`"
             }
             _ => return io::Error::other(format!("cannot {step}: {error}")),
         };
