@@ -1,9 +1,8 @@
-//! The threads and tasks of a node, taken from outside: a node that hangs answers nothing.
+//! Inspects the threads and tasks of a node from outside, because a node that hangs cannot answer requests.
 //!
-//! `sample` stops the nodes for about a millisecond and copies their stacks. What takes longer, to unwind the stacks and
-//! to name their frames, works on the copy. `inspect` reads tasks while the nodes run, `graph` links the
-//! waits of all nodes, and `findings` says what they show.
-//! Without the feature `stacks`, nothing is sampled.
+//! `sample` stops the nodes for about a millisecond and copies their stacks. The slower steps, unwinding and
+//! symbolizing, work on the copy. `inspect` reads tasks while the nodes run, `graph` builds a wait-for graph across all
+//! nodes, and `findings` draws conclusions from that graph. Without the `stacks` feature, nothing is sampled.
 
 pub(crate) mod awaits;
 pub(crate) mod hang;

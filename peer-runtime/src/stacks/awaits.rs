@@ -1,7 +1,7 @@
 //! Finds out where a future waits.
 //!
-//! Whatever makes a future wait clones the waker, to wake it later. So one more poll shows the place, with the stack of
-//! that clone.
+//! A future that has to wait clones its waker, so that it can be woken later. Polling the future once more and
+//! capturing the stack at that clone therefore reveals the source location of the wait.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -13,20 +13,21 @@ use crate::os;
 use crate::stacks::OwnStack;
 use crate::util::mutex::Mutex;
 
-/// The stacks at which a future cloned its waker.
+/// The stacks captured when a future cloned its waker.
 pub(crate) struct Clones(Vec<OwnStack>);
 
-/// How many of them are kept.
+/// The maximum number of stacks captured in one poll.
 const KEPT: usize = 32;
 
 impl Clones {
-    /// Says where the future waits, and its callers: in a `join!` or a `select!`, in its first branch that waits.
+    /// Describes where the future waits, including the callers. For a `join!` or a `select!`, describes the first
+    /// branch that waits.
     pub(crate) fn path(self) -> Option<String> {
         self.0.into_iter().find_map(OwnStack::path)
     }
 }
 
-/// Polls a future once more.
+/// Polls a future once more, and captures the stack each time that it clones the waker.
 pub(crate) fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> (Poll<T>, Clones) {
     let clones = Mutex::new(Vec::new());
     let cloned = || {
@@ -39,7 +40,7 @@ pub(crate) fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -
     (polled, Clones(std::mem::take(&mut *clones.lock())))
 }
 
-/// Runs a future. After each `look`, calls `say` with the place where it waits.
+/// Runs a future. Each time `look` is notified, calls `say` with the source location at which the future waits.
 pub(crate) async fn observed<T>(
     mut future: Pin<Box<dyn Future<Output = T>>>,
     look: &Notify,
@@ -59,7 +60,7 @@ pub(crate) async fn observed<T>(
     }
 }
 
-/// The standard library ends the backtraces that it prints at a function of this name.
+/// Calls `act`. The standard library cuts off printed backtraces at a function with this name.
 #[inline(never)]
 fn __rust_begin_short_backtrace<T>(act: impl FnOnce() -> T) -> T {
     let result = act();

@@ -1,4 +1,4 @@
-//! What keeps the nodes of a test from answering, as plain data. The harness ranks it.
+//! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
 #![cfg_attr(not(stacks), expect(dead_code, reason = "nothing is found without the feature `stacks`"))]
 
 use std::time::Duration;
@@ -6,41 +6,44 @@ use std::time::Duration;
 use super::trace::Trace;
 use crate::diag::node_id::NodeId;
 
-/// All that the threads, tasks and connections of the nodes show.
+/// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Hang {
     /// The nodes that a signal has stopped.
     pub(crate) stopped: Vec<NodeId>,
     pub(crate) cycles: Vec<Cycle>,
-    /// Each begins with a thread or a task that spins, or that blocks its runtime.
+    /// Wait chains that start at a thread or task that spins or blocks its runtime.
     pub(crate) stalls: Vec<Chain>,
-    /// The likeliest reason for the failure first.
+    /// The unanswered requests, with the most likely cause of the failure first.
     pub(crate) requests: Vec<Request>,
-    /// The remote functions that were called and have not returned, by their paths.
+    /// The remote function calls that have not returned: the path and the wait chain of each function.
     pub(crate) calls: Vec<(String, Chain)>,
-    /// Each begins with a thread or a task whose wait is short in most healthy servers.
+    /// Wait chains that start at a thread or task in a kind of wait that is normally brief in a healthy server.
     pub(crate) suspects: Vec<Chain>,
     pub(crate) missing: Vec<Missing>,
 }
 
-/// Threads and tasks that each wait for the next one.
+/// A wait cycle: threads and tasks that each wait for the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cycle {
     pub(crate) members: Vec<Party>,
-    /// Others that wait for a lock of the cycle. A writer in the queue of an `RwLock` holds up its readers.
+    /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer queued on an `RwLock`
+    /// blocks the lock's readers.
     pub(crate) waiters: Vec<Party>,
-    /// What could still end the wait of a member.
+    /// An event that could still end a member's wait, if there is one.
     pub(crate) way_out: Option<WayOut>,
-    /// Whether an unanswered request or call waits for it.
+    /// Whether an unanswered request or call is waiting for this cycle.
     pub(crate) holds_up_request: bool,
-    /// How long before the failure the heaps were copied that show it. `None` if it still exists.
+    /// If the cycle appears only in heap copies, how long before the failure they were taken. `None` if the cycle still
+    /// exists.
     pub(crate) age: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WayOut {
     Timer,
-    /// Another branch of a `select!`, another task of a set, or a permit that no task holds.
+    /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a permit that no task
+    /// holds.
     Other,
 }
 
@@ -49,38 +52,41 @@ pub(crate) enum WayOut {
 pub(crate) struct Request {
     pub(crate) node: NodeId,
     pub(crate) port: u16,
-    /// How long it was seen without an answer. `None` if only the server's end of the connection shows it.
+    /// How long the request was observed to be unanswered. `None` if only the server's end of the connection shows the
+    /// request.
     pub(crate) waited: Option<Duration>,
     pub(crate) chain: Chain,
-    /// How long before the failure the heaps were copied that show the chain. `None` if it still exists.
+    /// If the chain appears only in heap copies, how long before the failure they were taken. `None` if the chain still
+    /// exists.
     pub(crate) age: Option<Duration>,
 }
 
-/// Threads and tasks, each with the one that it waits for behind it.
+/// A wait chain: a sequence of threads and tasks in which each waits for the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Chain {
     pub(crate) parties: Vec<Party>,
     pub(crate) end: End,
 }
 
-/// What is known about the wait of the last party of a chain.
+/// What the last party in a chain is waiting for, as far as that is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum End {
     #[default]
     Unknown,
-    /// It waits for an earlier party.
+    /// The last party waits for an earlier party in the same chain.
     Loop,
-    /// It waits for a member of a cycle.
+    /// The last party waits for a member of a wait cycle.
     Cycle,
-    /// Its connection leads to this node, which has not accepted it.
+    /// The last party waits on a connection that this node has not accepted.
     Unaccepted(NodeId),
-    /// Its connection leads to this node, which has not read all that was sent.
+    /// The last party waits on a connection to this node, which has not read all the data sent to it.
     Unread(NodeId),
-    /// Its connection leads to this node, where none of the user's code was found to have it.
+    /// The last party waits on a connection to this node, where no user code was found to own the connection.
     Unseen(NodeId),
-    /// No thread or task was found with a permit of its semaphore.
+    /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
     NoPermit,
-    /// No holder of its lock was found. The address of the lock is on the stacks of these threads, which have no order.
+    /// The last party waits for a lock whose holder was not found. These threads, in no particular order, have the
+    /// lock's address on their stacks.
     AnyOf(Vec<Party>),
 }
 
@@ -91,7 +97,7 @@ pub(crate) struct Party {
     pub(crate) is_thread: bool,
     pub(crate) trace: Trace,
     pub(crate) state: State,
-    /// How the party before it depends on it.
+    /// How the previous party in the chain depends on this party.
     pub(crate) link: Option<Link>,
 }
 
@@ -99,22 +105,23 @@ pub(crate) struct Party {
 pub(crate) enum State {
     Spins,
     BlocksRuntime,
-    /// It was not seen to move. It may wait for several things, or for something unknown.
+    /// The party made no observed progress. The kind is `None` if it waits for several things, or for something
+    /// unknown.
     Waits(Option<WaitKind>),
-    /// It has not moved, although messages wait in its channel.
+    /// The party made no progress, although messages are queued in its channel.
     LeavesMessages,
     Moves,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Link {
-    /// It holds what a wait of this kind needs.
+    /// This party holds the resource that the previous party's wait needs.
     Holds(WaitKind),
-    /// Only an address on its stack says so.
+    /// This party may hold the resource: the only evidence is an address on its stack.
     MayHold(WaitKind),
-    /// It has the other end of a connection.
+    /// This party owns the other end of the previous party's connection.
     Connection,
-    /// It has the listener in whose queue a connection waits.
+    /// This party owns the listener in whose accept queue the connection is waiting.
     Listener,
 }
 
@@ -125,7 +132,7 @@ pub(crate) enum WaitKind {
     Permit,
     Reply,
     Join,
-    /// Any task of a `JoinSet`.
+    /// A wait for any task in a `JoinSet`.
     JoinAny,
     /// A `Notify`, a condition variable or a barrier.
     Event,
@@ -135,24 +142,24 @@ pub(crate) enum WaitKind {
 }
 
 impl WaitKind {
-    /// Whether a server waits like this when it has no work.
+    /// Returns whether this kind of wait is typical of an idle server.
     pub(crate) fn is_idle(self) -> bool {
         matches!(self, Self::Message | Self::Io | Self::Timer)
     }
 
-    /// Whether such a wait is short in most healthy servers.
+    /// Returns whether this kind of wait is contention for a resource, which is brief in most healthy servers.
     pub(crate) fn is_contention(self) -> bool {
         matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
     }
 }
 
-/// A kind of thread or task of which a node has fewer than all other nodes with its executable.
+/// A kind of thread or task that one node has fewer of than all other nodes that run the same executable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Missing {
     pub(crate) node: NodeId,
-    /// How many it has, and how many each of the others has.
+    /// The count on this node, and the count on each of the other nodes.
     pub(crate) counts: [usize; 2],
-    /// One of those that the others have.
+    /// An example of the missing thread or task, taken from another node.
     pub(crate) example: Party,
 }
 
@@ -161,14 +168,14 @@ impl Party {
         if self.is_thread { "thread" } else { "task" }
     }
 
-    /// Whether both are the same thread or task, or equal ones of one node.
+    /// Returns whether both parties are on the same node and have the same trace.
     pub(crate) fn is_alike(&self, other: &Self) -> bool {
         self.node == other.node && self.trace == other.trace
     }
 }
 
 impl State {
-    /// Continues "a task that ..".
+    /// Describes the state as a verb phrase that completes "a task that ...".
     pub(crate) fn words(self) -> &'static str {
         match self {
             Self::Spins => "spins",

@@ -1,4 +1,4 @@
-//! Without the feature `stacks`, nothing is known.
+//! Stubs for builds without the `stacks` feature. They report nothing.
 
 use std::time::Instant;
 

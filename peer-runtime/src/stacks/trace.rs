@@ -2,29 +2,29 @@
 
 use crate::diag::location::Location;
 
-/// The user's frames of a thread or a task.
+/// The stack frames of a thread or task that belong to user code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Trace {
-    /// The short name of what the innermost frame has called, such as `Mutex::lock`.
+    /// The short name of the function that the innermost user frame called, such as `Mutex::lock`.
     pub(crate) callee: Option<String>,
-    /// Innermost first.
+    /// The user frames, innermost first.
     pub(crate) frames: Vec<UserFrame>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UserFrame {
-    /// Its path if there is no location, and otherwise its short name.
+    /// The function's short name, or its full path if the frame has no source location.
     pub(crate) function: String,
     pub(crate) location: Option<Location>,
 }
 
 impl Trace {
-    /// The innermost location.
+    /// Returns the source location of the innermost frame.
     pub(crate) fn location(&self) -> Option<&Location> {
         self.frames.first()?.location.as_ref()
     }
 
-    /// Says where the user's code is, and what it has called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+    /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
     pub(crate) fn place(&self) -> String {
         let at = match self.frames.first() {
             Some(UserFrame { location: Some(location), .. }) => format!("at {location}"),

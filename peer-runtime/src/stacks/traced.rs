@@ -1,4 +1,4 @@
-//! What the feature `stacks` adds.
+//! The implementation of the `stacks` feature.
 
 mod actor;
 mod budget;
@@ -56,7 +56,8 @@ use crate::os;
 use crate::os::crash_notice::CrashNotice;
 use crate::util::timeouts::{Deadline, STOPPED};
 
-/// How long the origin may read the tasks of all nodes of a failed test. It fits into the grace period of an interrupt.
+/// How long the origin may spend reading the tasks of all nodes after a test fails. The limit fits within the grace
+/// period of an interrupt.
 const TASK_SCAN: Duration = Duration::from_secs(6);
 
 /// The stacks of several nodes at one moment.
@@ -64,8 +65,9 @@ const TASK_SCAN: Duration = Duration::from_secs(6);
 pub(crate) struct Stacks(Arc<Sampled>);
 
 impl Stacks {
-    /// Samples the processes of these nodes, which have a pid if they run on this machine. For one that does not, or that
-    /// the kernel refuses to trace, `ask` returns its [`copied`]. Leaves out the nodes that do not answer either.
+    /// Samples the processes of these nodes. A node has a pid if it runs on this machine. If a node has no pid, or the
+    /// kernel refuses to trace it, `ask` fetches the node's own [`copied`] stacks. Nodes that do not answer that
+    /// request are left out.
     pub(crate) fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Vec<u8>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
@@ -85,23 +87,24 @@ impl Stacks {
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
-    /// Reads the tasks of the nodes, which must still run, and follows their waits. An interrupt leaves less time.
+    /// Reads the tasks of the nodes, which must still be running, and follows their waits. The time budget is smaller
+    /// after an interrupt.
     pub(crate) fn inspect(&self, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
         self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN }, functions);
     }
 
-    /// What may keep the nodes from answering.
+    /// Returns the possible reasons why the nodes do not answer.
     pub(crate) fn hang(&self) -> Hang {
         self.0.found.get().map(|found| found.hang.clone()).unwrap_or_default()
     }
 
-    /// The connections of this process to the nodes.
+    /// Returns the TCP connections from this process to the nodes.
     #[cfg(feature = "harness")]
     pub(crate) fn connections(&self) -> &[super::view::Connection] {
         self.0.found.get().map_or(&[], |found| &found.connections)
     }
 
-    /// The remote functions that the nodes run: the node, the function, and where it is.
+    /// Returns the remote functions that are running, each as node name, function path and current source location.
     pub(crate) fn running(&self, functions: &Functions) -> Vec<(String, String, String)> {
         self.0.threads().flat_map(|(node, threads)| running::running(&node.id.name, threads, functions)).collect()
     }
@@ -120,13 +123,13 @@ impl Stacks {
         self.0.nodes.is_empty()
     }
 
-    /// Where the threads of all nodes are; empty if there are no stacks.
+    /// Formats the stacks of all nodes as text. The text is empty if there are no stacks.
     pub(crate) fn text(&self) -> String {
         self.nodes().iter().map(listing::text).collect::<Vec<_>>().join("\n")
     }
 }
 
-/// The stacks of all threads of this process except the current one, for its origin.
+/// Copies and encodes the stacks of all threads in this process except the current one, to send them to the origin.
 pub(crate) fn copied() -> Vec<u8> {
     let own = os::Inspected::own();
     let (others, deadline) = (own.threads().filter(|tid| *tid != os::thread_id()), Deadline::after(STOPPED));
@@ -137,12 +140,13 @@ pub(crate) fn copied() -> Vec<u8> {
     codec::encoded(&Copied { threads, maps, executable, status })
 }
 
-/// Copies the stack of a thread that crashes. Its process waits for this, and then ends.
+/// Copies the stack of a crashing thread. The crashing process waits for the copy, and then exits.
 pub(crate) fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
     Sample::of_crash(pid, notice).ok()
 }
 
-/// Says where the user's code is in the main thread of a process, or in the future that this thread runs.
+/// Returns the current source location of user code in a process's main thread, or in the future that the main thread
+/// is blocked on.
 pub(crate) fn place_of_main(pid: u32) -> Option<String> {
     let sample = sample::of_all(&[Some(pid)]).pop()??;
     let main = unwind::threads(&sample, Lines::OfUser).into_iter().find(|thread| thread.tid == Some(pid))?;
@@ -154,7 +158,7 @@ pub(crate) fn place_of_main(pid: u32) -> Option<String> {
     main.actor()?.is_in_block_on().then(awaited).flatten().or_else(|| place::place(&main.frames))
 }
 
-/// The stack of the thread that took it.
+/// A copy of the stack of the thread that created this value.
 pub(crate) struct OwnStack(Option<ThreadSample>);
 
 impl OwnStack {
@@ -162,7 +166,7 @@ impl OwnStack {
         Self(ThreadSample::of_this())
     }
 
-    /// Says where the user's code was, and who had called it.
+    /// Describes the source location of the user code in this stack, and its callers.
     pub(crate) fn path(self) -> Option<String> {
         place::path(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
     }
@@ -177,7 +181,7 @@ impl OwnThread {
         Self(os::thread_id())
     }
 
-    /// Says where the user's code is in this thread, and who has called it.
+    /// Describes the current source location of the user code in this thread, and its callers.
     pub(crate) fn path(self) -> Option<String> {
         place::path(&frames(
             Lines::OfUser,
@@ -186,8 +190,8 @@ impl OwnThread {
     }
 }
 
-/// Says where the user's code was in a thread that crashed. Also returns what a crash dump has besides: the memory of the
-/// process, and all frames of the thread.
+/// Builds the report for a crashed thread. It contains the source location of the user code, and further details for
+/// the crash dump: the memory usage of the process, and all frames of the thread.
 pub(crate) fn describe(crash: &Sample) -> CrashReport {
     let frames = frames(Lines::All, crash).unwrap_or_default();
     let status = |name| crash.status(name).unwrap_or("unknown");
@@ -199,7 +203,7 @@ pub(crate) fn describe(crash: &Sample) -> CrashReport {
     CrashReport { place: place::place(frames), details: text, is_overflow: false, location }
 }
 
-/// The frames of its first thread.
+/// Returns the frames of the sample's first thread.
 fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
     Some(unwind::threads(sample, lines).pop()?.frames)
 }

@@ -1,4 +1,4 @@
-//! What threads and tasks have in common: where they are, what they wait for, and what they hold.
+//! A common model for threads and tasks: their source location, what they wait for, and what they hold.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,72 +9,74 @@ use crate::diag::stack_frame::StackFrame;
 pub(super) use crate::stacks::hang::WaitKind;
 use crate::stacks::hang::{Link, Party, State};
 
-/// How many threads and tasks of a node have each value of [`Actor::spawned`], including those that were running.
+/// Counts a node's threads and tasks, including running ones, by their value of [`Actor::spawned`].
 pub(super) type Spawned = BTreeMap<u64, usize>;
 
-/// A thread that runs the user's code, a branch of a task, or a library's future that carries requests over a connection.
+/// A participant in the wait-for graph: a thread that runs user code, one branch of a task, or a library future that
+/// carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Actor {
     pub(super) is_thread: bool,
-    /// The user's frames, innermost first, after the function that the innermost one called. Empty for a library's future.
+    /// The function that the innermost user frame called, followed by the user frames, innermost first. Empty for a
+    /// library future.
     pub(super) frames: Arc<[StackFrame]>,
-    /// A `select!` has several. Timers are listed only if there is no other wait.
+    /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is no other wait.
     pub(super) waits: Vec<Wait>,
     pub(super) holds: Vec<Holding>,
-    /// Whether a timer around its wait will end it.
+    /// Whether the wait is wrapped in a timeout that will end it.
     pub(super) has_timeout: bool,
-    /// Whether it handles a request of an HTTP or gRPC server.
+    /// Whether the actor is a request handler of an HTTP or gRPC server.
     pub(super) is_handler: bool,
-    /// Whether it is a thread that polls a task.
+    /// Whether the actor is a thread that is polling a task.
     pub(super) is_in_runtime: bool,
-    /// The code that was spawned. It is equal in all processes of one executable, and 0 for the threads of a runtime and
-    /// for remote functions.
+    /// Identifies the code that was spawned. The value is the same in all processes that run one executable. It is 0
+    /// for runtime threads and for remote functions.
     pub(super) spawned: u64,
     pub(super) progress: Progress,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Progress {
-    /// It was not seen to move.
+    /// No progress was observed.
     #[default]
     None,
     Moves,
-    /// It has not waited for a long time.
+    /// The actor has run for a long time without waiting.
     Spins,
-    /// It has not returned to its runtime for a long time.
+    /// The actor has not yielded to its runtime for a long time.
     BlocksRuntime,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wait {
     pub(super) kind: WaitKind,
-    /// For a `JoinSet`, one of its tasks.
+    /// The awaited resource, if known. For a `JoinSet`, this is one of the tasks in the set.
     pub(super) resource: Option<Resource>,
 }
 
-/// Something in a node that one actor has, and another one may wait for.
+/// A resource in a node that one actor holds and another actor may wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Resource {
     /// The address of a lock, a channel or a task.
     Memory(u64),
-    /// The id of a thread, whose end another one may wait for.
+    /// The id of a thread that another thread may join.
     Thread(u64),
     /// The descriptor of a TCP connection or a listener.
     Socket(u64),
-    /// A request of HTTP/2: the address of its [`Holding::Multiplexer`], and its stream id.
+    /// An HTTP/2 request, identified by the address of its [`Holding::Multiplexer`] and its stream id.
     Stream(u64, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holding {
     Sure(Resource),
-    /// This address is on the stack of the thread. It may be left over from an earlier call.
+    /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
-    /// A message in its channel holds this address: the sender of a reply, for example.
+    /// A message queued in the actor's channel holds this address, for example as the sender for a reply.
     Queued(u64),
-    /// The address of what the streams of an HTTP/2 connection share. The same actor has the socket.
+    /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
     Multiplexer(u64),
-    /// The receiver of a channel that has messages, and how many it has received.
+    /// The actor holds the receiver of a channel with queued messages. `received` counts the messages received so far.
     UnreadMessages {
         received: u64,
     },
@@ -85,7 +87,7 @@ impl Actor {
         if self.is_thread { "thread" } else { "task" }
     }
 
-    /// The wait that says most.
+    /// Returns the most informative wait: the only one, or else the first that is contention for a resource.
     pub(super) fn wait(&self) -> Option<Wait> {
         match self.waits[..] {
             [only] => Some(only),
@@ -93,7 +95,7 @@ impl Actor {
         }
     }
 
-    /// The address of the lock, the channel or the task of that wait.
+    /// Returns the address of the lock, channel or task that the actor waits for.
     pub(super) fn awaited_address(&self) -> Option<u64> {
         if let Resource::Memory(address) = self.wait()?.resource? { Some(address) } else { None }
     }
@@ -106,13 +108,14 @@ impl Actor {
         self.wait().is_some_and(|wait| wait.kind.is_contention())
     }
 
-    /// Whether it has not moved, while messages wait in its channel and it waits for something else.
+    /// Returns whether the actor makes no progress and waits for something else while messages are queued in its
+    /// channel.
     pub(super) fn leaves_messages(&self) -> bool {
         let has_unread = self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }));
         has_unread && self.progress == Progress::None && !self.waits_for(WaitKind::Message)
     }
 
-    /// Whether it waits, or blocks, and was not seen to move.
+    /// Returns whether the actor is waiting or blocking its runtime, with no observed progress.
     pub(super) fn is_still(&self) -> bool {
         matches!(self.progress, Progress::None | Progress::BlocksRuntime)
     }
@@ -126,7 +129,7 @@ impl Actor {
         }
     }
 
-    /// The actor as a report shows it. `None` for the future of a library.
+    /// Converts the actor for a report. Returns `None` for a library future.
     pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
         let trace = place::trace(&self.frames)?;
         Some(Party { node: node.clone(), is_thread: self.is_thread, trace, state: self.state(), link })
@@ -140,7 +143,7 @@ impl Actor {
         self.frames.iter().find(|frame| frame.is_of_user())
     }
 
-    /// What it is known to hold.
+    /// Returns the resources that the actor is known to hold.
     pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
         self.holds.iter().filter_map(|held| if let Holding::Sure(resource) = held { Some(*resource) } else { None })
     }

@@ -1,4 +1,4 @@
-//! The memory that all heap copies of this process share.
+//! The memory budget shared by all heap copies that this process takes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,19 +6,21 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::os::Inspected;
 
-/// The most bytes of all copies.
+/// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
 
-/// Nearer to a memory limit, nothing is copied: the next allocation of a test could fail, and that aborts the process.
+/// Nothing is copied if this process is within this many bytes of a memory limit. Otherwise a test's next allocation
+/// could fail, which aborts the process.
 const SPARE: u64 = 4 * TOTAL;
 
 static USED: AtomicU64 = AtomicU64::new(0);
 
-/// A part of a copy. It counts against the budget until it is dropped.
+/// A piece of a heap copy. It counts against the budget until it is dropped.
 pub(super) struct Chunk(Vec<u8>);
 
 impl Chunk {
-    /// `None` if all copies would have more than `ceiling` bytes, or if the allocation fails.
+    /// Copies `bytes`. Returns `None` if the total size of all copies would exceed `ceiling`, or if the allocation
+    /// fails.
     pub(super) fn of(bytes: &[u8], ceiling: u64) -> Option<Self> {
         let mut copy = Vec::new();
         copy.try_reserve_exact(bytes.len()).ok()?;
@@ -42,7 +44,7 @@ impl Drop for Chunk {
     }
 }
 
-/// How many more bytes may be copied, if all copies may have `ceiling` bytes.
+/// Returns how many more bytes may be copied, given that all copies together are limited to `ceiling` bytes.
 pub(super) fn left(ceiling: u64) -> u64 {
     let is_near = |(resource, field): (Resource, &str)| {
         getrlimit(resource).current.is_some_and(|limit| own_usage(field).is_none_or(|used| used + SPARE > limit))

@@ -1,4 +1,4 @@
-//! Follows a wait through the graph, until it ends or meets a cycle.
+//! Follows a wait through the wait-for graph, until the chain ends or reaches a cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,11 @@ use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
 use crate::stacks::hang::{Chain, Cycle, End, Link, Party, State};
 
-/// The most actors of a chain, and the most that are listed without an order.
+/// The maximum number of actors in a chain, and in an unordered list of actors.
 const LONGEST: usize = 12;
 const UNORDERED: usize = 4;
 
-/// A chain, with its actors and the position of the cycle that it meets.
+/// A wait chain, with its actors and the index of the cycle that it reaches, if any.
 #[derive(Default)]
 pub(super) struct Followed {
     pub(super) chain: Chain,
@@ -21,7 +21,7 @@ pub(super) struct Followed {
 pub(super) struct Chains<'a> {
     pub(super) graph: &'a Graph<'a>,
     pub(super) cycles: Vec<Cycle>,
-    /// The position of the cycle of each member.
+    /// Maps each member of a cycle to the cycle's index in `cycles`.
     pub(super) members: BTreeMap<Id, usize>,
 }
 
@@ -42,7 +42,8 @@ impl<'a> Chains<'a> {
         self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
     }
 
-    /// The first of these actors that differ from each other, and from the `known` ones.
+    /// Converts actors to parties, omitting duplicates and parties that are already `known`. Returns at most
+    /// `UNORDERED` parties.
     fn distinct(&self, actors: impl Iterator<Item = Id>, known: &[Party]) -> Vec<Party> {
         let mut seen = BTreeSet::new();
         let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
@@ -54,7 +55,7 @@ impl<'a> Chains<'a> {
         all
     }
 
-    /// Follows the wait of an actor.
+    /// Builds the wait chain that starts at an actor.
     pub(super) fn behind_actor(&self, id: Id) -> Followed {
         let mut followed = Followed::default();
         if let Some(edge) = self.visit(id, None, &mut followed) {
@@ -63,7 +64,7 @@ impl<'a> Chains<'a> {
         followed
     }
 
-    /// Follows a connection of a client.
+    /// Builds the wait chain that starts at a client's connection.
     pub(super) fn behind_edge(&self, edge: Edge) -> Followed {
         let mut followed = Followed::default();
         self.follow(edge, &mut followed);
@@ -78,7 +79,8 @@ impl<'a> Chains<'a> {
                 return;
             };
             if followed.actors.contains(&holder.id) {
-                // A task may have dropped the guard that its memory shows.
+                // A task that seems to wait for itself is not reported as a loop: its memory may still show a guard
+                // that it has dropped.
                 let is_own = followed.actors.last() == Some(&holder.id);
                 followed.chain.end = if is_own { End::Unknown } else { End::Loop };
                 return;
@@ -94,7 +96,8 @@ impl<'a> Chains<'a> {
         }
     }
 
-    /// Adds an actor to the chain, and returns its wait. That does not lead back over the connection by which it was reached.
+    /// Adds an actor to the chain, and returns the edge to follow next. That edge never leads back over the connection
+    /// through which the actor was reached.
     fn visit(&self, id: Id, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
         followed.actors.push(id);
         followed.chain.parties.extend(self.party(id, by.map(|edge| edge.link)));
@@ -107,7 +110,8 @@ impl<'a> Chains<'a> {
         self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back))
     }
 
-    /// A guess is followed only if something else supports it.
+    /// Chooses the holder at which the chain continues. A guessed holder is chosen only if other evidence supports the
+    /// guess.
     fn holder(&self, edge: Edge) -> Option<Holder> {
         let holders = self.graph.holders(edge.key);
         let is_wrong = |holder: &Holder| {
@@ -116,7 +120,8 @@ impl<'a> Chains<'a> {
         };
         let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
         let first = holders.first().filter(|holder| !holder.is_guess || is_only);
-        // In `select!`, one branch reads the connection, and another waits for the signal to shut down.
+        // Prefer the branch that reads the connection: in a `select!`, another branch of the same task may be waiting
+        // for a shutdown signal.
         let task = |holder: &Holder| self.graph.actor(holder.id).resources().last();
         let is_idle = |holder: &&Holder| self.graph.actor(holder.id).waits_for(WaitKind::Message);
         let reader =
@@ -124,7 +129,7 @@ impl<'a> Chains<'a> {
         holders.iter().find(|holder| is_wrong(holder)).or(reader).or(first).copied()
     }
 
-    /// What is known about a wait that has no holder to follow.
+    /// Classifies the end of a chain whose last wait has no holder to follow.
     fn dead_end(&self, edge: Edge, known: &[Party]) -> End {
         let (Key::Local(node, _) | Key::Endpoint(node, ..)) = edge.key;
         let node = self.graph.nodes[node].id.clone();
@@ -134,7 +139,7 @@ impl<'a> Chains<'a> {
             Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => End::Unread(node),
             Link::Connection => End::Unseen(node),
             Link::Holds(WaitKind::Lock) => {
-                // A waiter may hold the lock already, in a temporary value.
+                // Include the waiting threads, because one of them may already hold the lock through a temporary guard.
                 let waiters = self.graph.waiters(edge.key).filter(|id| self.graph.actor(*id).is_thread);
                 let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
                 if all.is_empty() { End::Unknown } else { End::AnyOf(all) }

@@ -1,4 +1,4 @@
-//! The TCP connections of this process, and the requests on them that have no answer.
+//! Tracks the TCP connections of this process, and the unanswered requests on them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -10,29 +10,31 @@ use crate::os::{self, Inspected};
 /// How many closed connections are remembered.
 const CLOSED: usize = 256;
 
-/// How long after the end of a request a failure may be its consequence.
+/// A test failure within this time after a request ended may have been caused by that request.
 pub(super) const RELATED: Duration = Duration::from_millis(600);
 
-/// After a longer time without a reading, no test was being watched.
+/// The longest normal gap between two readings of the connections. A longer gap means that no test was being watched.
 const LONGEST_GAP: Duration = Duration::from_secs(5);
 
-/// A connection, as far as it was seen.
+/// The observed state of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tracked {
     pub(super) endpoint: Endpoint,
-    /// When it was first seen, and last.
+    /// When the connection was first seen, and when it was last seen.
     pub(super) seen: [Instant; 2],
-    /// Its last request if it speaks HTTP/2, and if it does not. That is only known when the server is.
+    /// The last request, assuming that the connection uses HTTP/2 (`framed`) or that it does not (`plain`). Both are
+    /// tracked, because the protocol is only known once the server is identified.
     pub(super) framed: Option<Seen>,
     pub(super) plain: Option<Seen>,
 }
 
-/// A request, and when it was last seen like this.
+/// A request, and the time at which it was last observed in this state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seen {
     pub(super) request: Request,
     pub(super) at: Instant,
-    /// When its connection was found closed, or else `at`. On a busy machine, readings are far apart.
+    /// When the request's connection was found closed, or `at` if it was not. On a busy machine, this can be long after
+    /// `at`.
     pub(super) until: Instant,
 }
 
@@ -45,14 +47,14 @@ impl Seen {
         (self.request.status == Status::Unanswered).then_some(self.request.sent_at)
     }
 
-    /// Whether it may have lacked an answer until a moment before `failed_at`.
+    /// Returns whether the request may have been unanswered until shortly before `failed_at`.
     pub(super) fn may_explain(self, failed_at: Instant) -> bool {
         self.request.status != Status::Answered && self.request.sent_at <= failed_at && failed_at < self.until + RELATED
     }
 }
 
 pub(super) struct Connections {
-    /// By their inodes.
+    /// The open connections, keyed by socket inode.
     open: BTreeMap<u64, (Exchange, Tracked)>,
     closed: VecDeque<Tracked>,
 }
@@ -74,7 +76,8 @@ impl Connections {
                 Some((Exchange::default(), Tracked { endpoint, seen: [now; 2], framed: None, plain: None }))
             };
             let Some((mut exchange, mut tracked)) = before.remove(&inode).or_else(new) else { continue };
-            // A request that the client has cancelled keeps the time at which it was last seen.
+            // If the client has cancelled the request, keep the previous entry, with the time at which the request was
+            // last seen.
             let seen = |request| Seen { request, at: now, until: now };
             tracked.framed = exchange.update(counters, now).map(seen).or(tracked.framed);
             (tracked.plain, tracked.seen[1]) = (exchange::plain_request(&counters, now).map(seen), now);

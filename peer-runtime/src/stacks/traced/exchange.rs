@@ -1,28 +1,31 @@
 //! Decides from the kernel's counters whether the last request on a TCP connection has been answered.
 //!
-//! The side that sent data last decides, unless it sent only control frames of HTTP/2. The counters do not have the
-//! content, so those frames are recognised by their sizes.
+//! The status depends on which side sent data last, ignoring HTTP/2 control frames. The counters do not reveal the
+//! content of the data, so control frames are recognised by their sizes.
 
 use std::time::{Duration, Instant};
 
 use crate::os::{Flow, TcpCounters};
 
-/// Sizes of control frames: the acknowledgement of `SETTINGS`, `RST_STREAM` or `WINDOW_UPDATE`, and `PING`.
+/// The sizes of HTTP/2 control frames, in bytes: `ACK` for a `SETTINGS` acknowledgement, `RESET` for `RST_STREAM` or
+/// `WINDOW_UPDATE`, and `PING` for `PING`.
 const ACK: u64 = 9;
 const RESET: u64 = 13;
 const PING: u64 = 17;
 
-/// What a client of HTTP/2 sends before its `SETTINGS`.
+/// The size of the connection preface, which an HTTP/2 client sends before its `SETTINGS`.
 const PREFACE: u64 = 24;
 
-/// The most segments of a server's handshake and first response, and the fewest of a client's handshake and request.
+/// The maximum number of TCP segments in a server's handshake plus first response, and the minimum number in a client's
+/// handshake plus first request.
 const FIRST_RESPONSE: u32 = 5;
 const FIRST_REQUEST: u32 = 3;
 
-/// After so many bytes of a response, a client may send `WINDOW_UPDATE`. It is half of the default window.
+/// Half of the default flow-control window. After receiving this many response bytes, a client may send
+/// `WINDOW_UPDATE`.
 const HALF_WINDOW: u64 = 32 << 10;
 
-/// The least time by which the kernel delays an acknowledgement, less one tick of its clock.
+/// The kernel's minimum delay for a delayed acknowledgement, minus one tick of the kernel's clock.
 const DELAYED_ACK: Duration = Duration::from_millis(30);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,13 +38,13 @@ pub(super) enum Status {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Request {
-    /// How many bytes the connection had sent with it.
+    /// Identifies the request by the total bytes sent on the connection, up to and including the request.
     pub(super) id: u64,
     pub(super) sent_at: Instant,
     pub(super) status: Status,
 }
 
-/// What is known about one connection of this process.
+/// The request state of one connection of this process.
 #[derive(Default)]
 pub(super) struct Exchange {
     /// The request and the counters before the latest traffic.
@@ -50,26 +53,28 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// Takes the counters of the time `at`. Returns the last request, unless the client has cancelled it.
+    /// Processes the counters that were read at time `at`. Returns the last request, unless the client has cancelled
+    /// it.
     pub(super) fn update(&mut self, now: TcpCounters, at: Instant) -> Option<Request> {
         let last = self.latest.1;
         if (last.sent.bytes, last.received.bytes) != (now.sent.bytes, now.received.bytes) {
             self.earlier = self.latest;
         }
-        // The same traffic is judged again, since the acknowledgements that follow it show its order.
+        // Re-evaluate even if no new data was transferred, because later acknowledgements reveal the order of the
+        // earlier traffic.
         self.latest = (last_request(self.earlier.0, &self.earlier.1, &now, at), now);
         self.latest.0
     }
 }
 
-/// The last request of a connection that has no control frames.
+/// Returns the last request on a connection whose protocol has no control frames.
 pub(super) fn plain_request(now: &TcpCounters, at: Instant) -> Option<Request> {
     let status = if now.received.bytes == 0 { Status::Unanswered } else { by_order(now) };
     let sent_at = at.checked_sub(now.sent.age).unwrap_or(at);
     (now.sent.bytes > 0).then_some(Request { id: now.sent.bytes, sent_at, status })
 }
 
-/// The last request, after the traffic between `before` and `now`.
+/// Returns the last request, given the `earlier` request and the traffic between the readings `before` and `now`.
 fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounters, at: Instant) -> Option<Request> {
     if now.sent.bytes.checked_sub(PREFACE).is_some_and(is_handshake) && is_handshake(now.received.bytes) {
         return None;
@@ -80,7 +85,7 @@ fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounter
     let (sent, received) = (Traffic::between(before.sent, now.sent), Traffic::between(before.received, now.received));
     let has_response = !received.is_control() && !is_handshake(now.received.bytes);
     if sent.is_control() {
-        // A `WINDOW_UPDATE` has the same size, but follows a response.
+        // A `WINDOW_UPDATE` has the same size as a `RST_STREAM`, but is only sent after a response.
         let is_cancelled = !has_response && sent.has_reset();
         let request = earlier.filter(|_| !is_cancelled)?;
         return Some(if has_response { Request { status: Status::Answered, ..request } } else { request });
@@ -97,29 +102,30 @@ fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounter
     Some(Request { id: now.sent.bytes, sent_at: at.checked_sub(now.sent.age).unwrap_or(at), status })
 }
 
-/// The status if all data were requests and responses.
+/// Derives the status from which side sent data last, assuming that there are no control frames.
 fn by_order(now: &TcpCounters) -> Status {
     match now.sent.age.cmp(&now.received.age) {
         std::cmp::Ordering::Greater => Status::Answered,
         std::cmp::Ordering::Less => Status::Unanswered,
-        // Both were within one tick of the kernel's clock, which is usual on loopback.
+        // The last send and the last receive fell within one tick of the kernel's clock, which is common on loopback.
         _ if !now.has_replied => Status::Answered,
-        // A response would have carried the acknowledgement.
+        // The acknowledgement was delayed, so there was no response: a response would have carried the acknowledgement.
         _ if now.ack_age + DELAYED_ACK <= now.sent.age => Status::Unanswered,
         _ => Status::Unclear,
     }
 }
 
-/// Whether these are all bytes of one side's `SETTINGS`, its acknowledgement, and perhaps a `WINDOW_UPDATE` and a `PING`.
+/// Returns whether this byte count matches exactly one side's HTTP/2 handshake: its `SETTINGS`, the acknowledgement,
+/// and possibly a `WINDOW_UPDATE` and a `PING`.
 fn is_handshake(bytes: u64) -> bool {
-    /// The shortest response of HTTP/1 with a date.
+    /// The size of the shortest HTTP/1 response that has a date header.
     const RESPONSE: u64 = 64;
     let is_settings = |bytes: u64| (0..=6).any(|settings| bytes == ACK + 6 * settings);
     let others = [0, RESET, ACK, ACK + RESET, ACK + PING];
     bytes < RESPONSE && others.into_iter().any(|others| bytes.checked_sub(others).is_some_and(is_settings))
 }
 
-/// The data of one direction between two readings.
+/// The data transferred in one direction between two readings of the counters.
 #[derive(Clone, Copy)]
 struct Traffic {
     bytes: u64,
@@ -132,13 +138,13 @@ impl Traffic {
         Self { bytes: now.bytes.saturating_sub(before.bytes), segments }
     }
 
-    /// Whether it is empty, or has one control frame in each segment.
+    /// Returns whether the traffic is empty, or its size matches one control frame per segment.
     fn is_control(self) -> bool {
         let is_in_range = (ACK * self.segments..=PING * self.segments).contains(&self.bytes);
         self.bytes == 0 || is_in_range && (self.bytes - ACK * self.segments).is_multiple_of(RESET - ACK)
     }
 
-    /// Whether control frames include one of the size of `RST_STREAM`.
+    /// Returns whether this control traffic includes a frame with the size of `RST_STREAM`.
     fn has_reset(self) -> bool {
         let pings = |resets: u64| self.segments - resets;
         self.bytes > 0 && (1..=self.segments.min(64)).any(|resets| self.bytes == RESET * resets + PING * pings(resets))
@@ -150,7 +156,7 @@ mod tests {
     use super::Status::*;
     use super::*;
 
-    /// What happens on a connection. Data has its size in bytes, and is one segment.
+    /// An event on a simulated connection. `Send` and `Receive` transfer that many bytes in one segment.
     #[derive(Clone, Copy)]
     enum Step {
         Send(u64),

@@ -1,4 +1,4 @@
-//! Says what the threads, tasks and connections of all nodes show at one moment.
+//! Analyses a snapshot of the threads, tasks and connections of all nodes, to find the reasons for a hang.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use crate::stacks::view::Functions;
 #[cfg(test)]
 mod tests;
 
-/// What the nodes show.
+/// The results of analysing the nodes.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) hang: Hang,
-    /// Why an actor is of interest. Each text continues "a task that ..".
+    /// The reasons why each actor is of interest. Each text completes the phrase "a task that ...".
     pub(super) marks: BTreeMap<Id, Vec<&'static str>>,
 }
 
@@ -41,7 +41,8 @@ impl Findings {
             let runs_it = |(id, actor): &(Id, &Actor)| {
                 *nodes[id.0].id.name == **node && actor.frames.iter().any(|frame| frame.is_part_of(function))
             };
-            // What the function has spawned is a part of it, too. The function itself is the outermost frame of its own.
+            // Tasks and threads that the function spawned match too. Prefer the call itself, whose outermost frame is
+            // the function.
             let is_spawned = |actor: &Actor| actor.frames.last().is_some_and(|frame| frame.function != *function);
             let actors = graph.actors().filter(runs_it);
             if let Some((id, _)) = actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on())) {
@@ -69,7 +70,8 @@ impl Findings {
     }
 
     fn add_stalls_and_suspects(&mut self, chains: &Chains<'_>) {
-        // Equal tasks share their frames, so thousands of them are folded without a comparison of texts.
+        // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without
+        // comparing strings.
         let mut seen = BTreeMap::new();
         for (id, actor) in chains.graph.actors().filter(|(_, actor)| !actor.frames.is_empty()) {
             let is_stalled = matches!(actor.progress, Progress::Spins | Progress::BlocksRuntime);
@@ -98,14 +100,16 @@ impl Findings {
     }
 }
 
-/// Whether it waits for its turn at a shared receiver or listener: the holder runs the same function, and waits for work.
+/// Returns whether the actor is an idle worker that waits for the lock on a shared receiver or listener. This is the
+/// case if the lock's holder runs the same function and is waiting for work.
 fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool {
     let is_idle_colleague = |other: &Actor| {
         let accepts = other.frames.first().is_some_and(|callee| callee.function.contains("accept"));
         let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
         (other.waits_for(WaitKind::Message) || accepts) && own == others
     };
-    // The guard of a thread may be a temporary value. Threads come first.
+    // Also check all other threads, because a thread's guard may be a temporary value that was not found. `all` lists
+    // threads first.
     let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
     actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
 }

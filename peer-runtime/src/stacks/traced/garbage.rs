@@ -11,8 +11,8 @@ use super::tasks::{Task, TaskTypes, Tasks};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, UNLIMITED};
 
-/// Reads each task of this process with `input` laid over its memory, at an offset that the first byte chooses. The
-/// process needs full debug information, and tasks that do not end.
+/// Reads each task of this process as if `input` had overwritten the task's memory. The first byte of `input` chooses
+/// the offset. The process must have full debug information, and tasks that never finish.
 pub fn tasks(input: &[u8]) {
     static OWN: LazyLock<(&Mutex<TaskTypes>, Range<u64>, Vec<Task>)> = LazyLock::new(|| {
         let sample = Sample::copied(std::process::id(), Vec::new()).expect("a sample of this process");

@@ -1,4 +1,5 @@
-//! Which threads and tasks of all nodes wait for which others. A TCP connection leads to those that have its other end.
+//! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to the actors that own
+//! the other end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use super::sockets::{Endpoint, Socket, Sockets};
 use crate::diag::node_id::NodeId;
 use crate::stacks::hang::{Link, WayOut};
 
-/// A node at one moment.
+/// A snapshot of a node's actors and sockets.
 #[derive(Clone, Copy)]
 pub(super) struct NodeState<'a> {
     pub(super) id: &'a NodeId,
@@ -15,21 +16,21 @@ pub(super) struct NodeState<'a> {
     pub(super) sockets: &'a Sockets,
 }
 
-/// The position of a node, and that of one of its actors.
+/// Identifies an actor by the index of its node and its index within that node.
 pub(super) type Id = (usize, usize);
 
-/// Actors that each wait for the next one, with the edge of each.
+/// A cycle of actors that each wait for the next, each with its outgoing edge.
 type Ring = Vec<(Id, Edge)>;
 
-/// What an actor can wait for, with the position of its node.
+/// A resource that an actor can wait for, with the index of the resource's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Local(usize, Resource),
-    /// An end of a connection, or a listener. With HTTP/2, one of its streams.
+    /// One end of a connection, or a listener. For HTTP/2, the last field selects a stream.
     Endpoint(usize, Endpoint, Option<u64>),
 }
 
-/// Leads from a wait to those that can end it.
+/// An edge from a waiting actor to the resource whose holders can end the wait.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edge {
     pub(super) key: Key,
@@ -42,18 +43,19 @@ pub(super) struct Edge {
 pub(super) struct Holder {
     pub(super) id: Id,
     pub(super) is_guess: bool,
-    /// Whether it waits for the next data on that connection, and for nothing else. It owes no answer.
+    /// Whether the holder only waits for more data on the connection. Such a holder does not owe an answer.
     pub(super) is_reader: bool,
 }
 
 pub(super) struct Graph<'a> {
     pub(super) nodes: &'a [NodeState<'a>],
-    /// Each end of a connection, with the position of its node, and whether that has accepted it.
+    /// Maps each connection end to its node's index, its socket, and whether the node has accepted the connection.
     endpoints: BTreeMap<Endpoint, (usize, Socket, bool)>,
     multiplexers: BTreeMap<(usize, u64), Endpoint>,
-    /// The likely holder comes first. There may be several, since a guard that was dropped can still be seen in memory.
+    /// The holders of each resource, most likely first. There may be several, because a dropped guard can still be
+    /// visible in memory.
     holders: BTreeMap<Key, Vec<Holder>>,
-    /// The actors that wait for something that has a holder, with their first edge.
+    /// The first outgoing edge of each actor that has one.
     waiters: BTreeMap<Id, Edge>,
 }
 
@@ -97,7 +99,8 @@ impl<'a> Graph<'a> {
 
     fn add_holder(&mut self, id: Id) {
         let actor = self.actor(id);
-        // A task that has sent a request may keep the bytes of its sender.
+        // Ignore the reply sender that the task itself waits for: after sending a request, the task may still have a
+        // stale copy of it.
         let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
         for held in &actor.holds {
             let (resource, is_guess) = match *held {
@@ -125,26 +128,27 @@ impl<'a> Graph<'a> {
     fn is_reader(&self, id: Id, endpoint: Endpoint) -> bool {
         let actor = self.actor(id);
         let mut resources = actor.waits.iter().filter_map(|wait| wait.resource).peekable();
-        // If data waits for it, it is writing.
+        // An actor that waits on a socket with unread data must be waiting to write, not to read.
         resources.peek().is_some()
             && resources.all(|it| self.endpoint(id.0, it).is_some_and(|(own, _)| own == endpoint))
             && self.socket(endpoint).is_none_or(|socket| !socket.has_unread_data)
     }
 
-    /// Sorts the holders of a key.
+    /// Returns the sort key that puts the most likely holder of a resource first.
     fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
         let (actor, edge) = (self.actor(holder.id), self.waiters.get(&holder.id));
         let stream = actor.resources().find_map(|it| if let Resource::Stream(_, id) = it { Some(id) } else { None });
         let is_connection = matches!(key, Key::Endpoint(..));
         (
             (holder.is_reader, actor.frames.is_empty(), edge.is_some_and(|edge| edge.key == key)),
-            // A lock that changes hands explains the wait. The newest request of a connection is the one that failed.
+            // For a lock, prefer a holder that makes progress, since that explains the wait. For a connection, prefer
+            // the newest request, which is the one that failed.
             (is_connection || actor.progress == Progress::None, std::cmp::Reverse(stream.filter(|_| is_connection))),
             (holder.is_guess, !actor.is_contended(), edge.is_none(), actor.waits_for(WaitKind::Message)),
         )
     }
 
-    /// The end of a connection that a resource of a node stands for, and its stream.
+    /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if there is one.
     fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
         match resource {
             Resource::Socket(descriptor) => Some((self.nodes[node].sockets.open.get(&descriptor)?.endpoint, None)),
@@ -153,12 +157,12 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// This end of a connection, if a node has it.
+    /// Returns the socket for this connection end, if it belongs to a node.
     pub(super) fn socket(&self, endpoint: Endpoint) -> Option<Socket> {
         self.endpoints.get(&endpoint).map(|(_, socket, _)| *socket)
     }
 
-    /// Leads to the other end of a connection, if a node has that.
+    /// Returns the edge to the other end of a connection, if that end belongs to a node.
     pub(super) fn across(&self, from: Endpoint, stream: Option<u64>) -> Option<Edge> {
         let (node, socket, is_accepted) = *self.endpoints.get(&from.other())?;
         let (key, link) = match is_accepted {
@@ -168,7 +172,7 @@ impl<'a> Graph<'a> {
         Some(Edge { key, link, from: Some(from) })
     }
 
-    /// The waits of an actor that lead somewhere. Contention comes first, and I/O last.
+    /// Returns an edge for each of the actor's waits that has a known target. Contention comes first, and I/O last.
     pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
         let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
         waits.sort();
@@ -188,7 +192,7 @@ impl<'a> Graph<'a> {
         self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
     }
 
-    /// All cycles, with what could end them. The certain ones come first.
+    /// Returns all cycles, each with the event that could break it. Certain deadlocks come first.
     pub(super) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
         let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
@@ -210,18 +214,20 @@ impl<'a> Graph<'a> {
         cycles
     }
 
-    /// Whether both ends of one connection wait for data, as those of a proxy or of a duplex link do. A request would be unread.
+    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. That is
+    /// no deadlock, because a pending request would show up as unread data.
     fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
         let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
         let readers: BTreeSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
-    /// The actors whose wait nothing can end, if these ways out do not count.
+    /// Returns the actors whose waits can never end. Ways out of a wait up to `tolerated` are ignored.
     fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
-        // A resource may become free if one of its holders can go on. Then those that wait for it can go on, too.
+        // A resource may become free if one of its holders can continue. The actors that wait for that resource can
+        // then continue too.
         let (mut next, mut behind) = (Vec::new(), BTreeMap::<Key, Vec<Key>>::new());
         for key in stuck.values().map(|edge| edge.key).collect::<BTreeSet<_>>() {
             let mut holders = self.holders(key).iter().filter(|holder| !holder.is_reader).peekable();
@@ -240,10 +246,10 @@ impl<'a> Graph<'a> {
     }
 }
 
-/// What could end the wait of an actor, besides its first edge.
+/// Returns what could end an actor's wait, other than the resource of its first edge.
 fn way_out(actor: &Actor) -> Option<WayOut> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
-    // Another task of a set may end, and permits may lie anywhere.
+    // Another task in a `JoinSet` may finish, and semaphore permits may be stored anywhere.
     if !actor.waits.iter().all(is_one) || actor.waits_for(WaitKind::JoinAny) || actor.waits_for(WaitKind::Permit) {
         return Some(WayOut::Other);
     }

@@ -1,16 +1,16 @@
 //! Proves that a thread is inside the handler of a crash signal.
 //!
-//! A blocked signal proves nothing, and neither does a signal frame on the stack: it stays there after its handler has
-//! returned or jumped out. The proof is that the calls of the thread lead back to that frame.
+//! A blocked signal is no proof. Neither is a signal frame on the stack, because the frame stays in memory after the
+//! handler has returned or jumped out. The proof is that unwinding the thread's stack reaches that frame.
 
 use super::sample::{Sample, ThreadSample, end_of_stack};
 use super::unwind;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, Inspected, Registers, SignalFrame, ThreadStatus};
 
-/// The stack that most handlers use, in bytes.
+/// The number of stack bytes that a normal search reads, which is enough for most handlers.
 const USUAL_STACK: usize = 96 << 10;
-/// The most that a deep search reads. The handler of Redis has a buffer of 1 MiB.
+/// The maximum number of stack bytes that a deep search reads. Redis's crash handler has a 1 MiB buffer on its stack.
 const DEEP_STACK: u64 = 8 << 20;
 
 /// A running handler of a crash signal.
@@ -24,12 +24,13 @@ pub(crate) struct Handler {
 pub(crate) enum InHandler {
     Yes(Handler),
     No,
-    /// The stack has the frame of a crash signal, and cannot be unwound that far with these registers.
+    /// The stack contains the frame of a crash signal, but unwinding from these registers does not get that far.
     Unknown,
 }
 
-/// Examines a thread that does not run. `delivered` is the latest crash signal that a tracer has seen it receive, and where.
-/// Unless `is_deep`, a handler that uses much stack is not found.
+/// Determines whether a thread, which must not be running, is inside a crash handler. `delivered` is the latest crash
+/// signal that a tracer saw the thread receive, with the registers at that moment. A handler that uses a lot of stack
+/// is found only if `is_deep` is set.
 pub(crate) fn in_handler(
     tid: u32,
     registers: FrameRegisters,
@@ -51,7 +52,8 @@ pub(crate) fn in_handler(
         Some(Handler { tid, signal: seen.or_else(|| frame.crash_signal(status.blocked()))?, frame: frame.clone() })
     };
     let Some(outermost) = frames.iter().rev().find_map(handler) else { return InHandler::No };
-    // Only handlers run on an alternate stack, and each signal that switches to it overwrites the frame at its top.
+    // A frame on the alternate stack is sufficient proof: only handlers run there, and each signal that switches to
+    // that stack overwrites the frame at its top.
     let is_on_alternate =
         |frame: &&SignalFrame| [start, frame.address].iter().all(|address| frame.alternate_stack.contains(address));
     if let Some(handler) = frames.iter().rfind(is_on_alternate).and_then(handler) {
@@ -60,7 +62,7 @@ pub(crate) fn in_handler(
     let thread = ThreadSample { tid: None, registers: Registers::at_crash(registers), start, stack };
     let Ok(sample) = Sample::copied(tid, vec![thread]) else { return InHandler::No };
     let (live, reached) = live_frames(tid, sample, &frames);
-    // A handler may crash, too. The first signal is the cause.
+    // A handler can itself crash. Report the outermost signal, which is the cause.
     match live.into_iter().rev().find_map(handler) {
         Some(handler) => InHandler::Yes(handler),
         None if reached > outermost.frame.address => InHandler::No,
@@ -68,7 +70,8 @@ pub(crate) fn in_handler(
     }
 }
 
-/// The frames to which the thread will return, innermost first, and the highest stack address that unwinding has reached.
+/// Returns the signal frames that the thread will return to, innermost first, and the highest stack address that
+/// unwinding reached.
 fn live_frames(tid: u32, mut sample: Sample, frames: &[SignalFrame]) -> (Vec<&SignalFrame>, u64) {
     let mut live: Vec<&SignalFrame> = Vec::new();
     loop {

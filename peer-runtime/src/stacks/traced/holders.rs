@@ -9,7 +9,7 @@ use super::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
 use super::thread::Thread;
 use crate::os::Inspected;
 
-/// Adds what the system call and the variables of a thread show.
+/// Adds to `actor` the waits and held resources that the thread's current system call and local variables reveal.
 pub(super) fn complete(
     actor: &mut Actor,
     thread: &Thread,
@@ -24,7 +24,7 @@ pub(super) fn complete(
     }
     actor.holds.extend(thread.tid.map(|tid| Holding::Sure(Resource::Thread(tid.into()))));
     for wait in &mut actor.waits {
-        // These sleep on a futex of the thread. The argument `self` has the lock or the channel.
+        // These locks and channels sleep on a per-thread futex, so their address must be read from the `self` argument.
         let argument = |types: &[&str]| {
             let name = types.iter().find(|name| thread.is_in(name))?;
             let mut calls = thread.calls.iter().filter(|call| call.function.contains(name));
@@ -33,25 +33,26 @@ pub(super) fn complete(
         let found = match wait.kind {
             WaitKind::Lock => argument(&PARKING_LOCKS),
             WaitKind::FullChannel => argument(&BOUNDED_CHANNELS),
-            // The kernel clears this word, which has the id of the thread, when that ends.
+            // The futex word contains the id of the joined thread. The kernel clears the word when that thread exits.
             WaitKind::Join => thread.futex.and_then(|at| memory.reader().number(at, 4)).map(Resource::Thread),
             _ => None,
         };
         wait.resource = found.or(wait.resource);
     }
-    // The future of a thread in `block_on` is read as a task.
+    // Skip a thread in `block_on`, because its future is read separately, as a task.
     if actor.is_in_runtime || !actor.is_in_block_on() {
         actor.holds.extend(tasks.map(|tasks| tasks.held_by(thread)).unwrap_or_default());
     }
 }
 
-/// Finds the threads that may hold what no variable holds: a guard may be a temporary value, and optimized code hides its
-/// variables. A guard refers to its lock, so that address is on the stack of the holder. `actors` begins with `threads`.
+/// Guesses the holders of awaited resources that were not found in any variable. That happens if a guard is a temporary
+/// value, or if optimization hides the variables. A guard points to its lock, so the lock's address is on the holder's
+/// stack. The first entries of `actors` correspond to `threads`.
 pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
     let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
     let mut awaited: BTreeSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();
     for actor in &*actors {
-        // A task may still have the bytes of a guard that it has dropped before it waits for the same lock.
+        // A task that waits for a lock may still contain the bytes of an earlier, dropped guard for the same lock.
         let own = actor.awaited_address().filter(|_| !actor.is_thread);
         for resource in actor.resources() {
             if let Resource::Memory(held) = resource
@@ -61,10 +62,11 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
             }
         }
     }
-    // A thread in `block_on` has many stale words.
+    // Skip threads in `block_on`, whose stacks contain many stale values.
     let may_hold = |actor: &Actor| !awaited.is_empty() && (actor.is_in_runtime || !actor.is_in_block_on());
     for (thread, actor) in threads.iter().zip(actors).filter(|(_, actor)| may_hold(actor)) {
-        // The address is on the stacks of the waiters, too. A condition variable has released its lock.
+        // Exclude two false matches: a lock that the thread itself waits for, and a lock that it released to wait on a
+        // condition variable.
         let own = actor.awaited_address();
         let released = if actor.waits_for(WaitKind::Event) { thread.words_of_callee() } else { &[] };
         let words = thread.words.iter().filter(|word| awaited.contains(word) && Some(**word) != own);

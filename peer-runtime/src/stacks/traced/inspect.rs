@@ -1,4 +1,4 @@
-//! Collects what the threads and tasks of a running node do.
+//! Collects the state of the threads and tasks of a running node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,23 +16,24 @@ use super::tasks::{Task, Tasks};
 use super::thread::Thread;
 use crate::util::timeouts::{self, Deadline};
 
-/// What a node does.
+/// The state of a node's threads, tasks and sockets.
 #[derive(Default)]
 pub(super) struct Inspection {
-    /// Threads come first.
+    /// The node's threads, followed by its tasks.
     pub(super) actors: Vec<Actor>,
-    /// The same with the tasks of its heap copies, if it has some.
+    /// Like `actors`, but with the tasks read from the node's earlier heap copies, if there are any.
     pub(super) earlier: Option<Vec<Actor>>,
     pub(super) sockets: Sockets,
     pub(super) spawned: Spawned,
-    /// How many threads, and how many tasks, run none of the user's code.
+    /// The number of threads, and the number of tasks, that run no user code.
     pub(super) others: [usize; 2],
-    /// What is missing, and why.
+    /// Notes on which information could not be collected, and why.
     pub(super) notes: BTreeSet<String>,
 }
 
 impl Inspection {
-    /// Reads tasks for at most `budget`. `earlier` is the memory while the test waited for an answer.
+    /// Inspects a node, spending at most `budget` on reading tasks. `earlier` is the node's memory as copied while the
+    /// test waited for an answer.
     pub(super) fn of(
         (sample, process): (&Sample, Option<(u32, &Baseline)>),
         threads: &[Thread],
@@ -70,7 +71,8 @@ impl Inspection {
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
                 movement::watch(&process, &mut node.actors, watched, budget / 2);
                 if sample.is_stopped() {
-                    // A task that the signal has caught on its thread stays there, through no fault of its own.
+                    // The process is stopped, so a task that was running stays on its thread. Do not report that as
+                    // blocking the runtime.
                     node.actors.iter_mut().for_each(|actor| actor.progress = Progress::None);
                 }
                 if let Some((tasks, earlier)) = tasks.zip(earlier) {
@@ -97,9 +99,9 @@ impl Inspection {
         self.notes.insert(note.to_owned());
     }
 
-    /// Returns the tasks that wait in the user's code, carry a connection, or are running.
+    /// Returns the tasks that wait in user code, carry a connection, or are running.
     fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
-        // The tasks that the search finds in its share are still read.
+        // Give the search only part of the budget, to leave time for reading the tasks that it finds.
         let (search, deadline) = (Deadline::after(budget * 3 / 4), Deadline::after(budget));
         let in_block_on = users.iter().zip(&self.actors).filter(|(_, actor)| actor.is_in_block_on());
         let futures: Vec<Option<Task>> = in_block_on.map(|(thread, _)| tasks.blocked_on(thread)).collect();
@@ -122,7 +124,7 @@ impl Inspection {
         read
     }
 
-    /// Reads the tasks of the newer copy. Those that differ in the older one move.
+    /// Reads the tasks from the newer heap copy. A task that differs in the older copy counts as making progress.
     fn read_copies(&mut self, tasks: &Tasks<'_>, earlier: &Earlier, users: &[&Thread], budget: Duration) {
         let Earlier::Twice(copies) = earlier else {
             return self.note(

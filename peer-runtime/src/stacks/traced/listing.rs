@@ -8,13 +8,14 @@ use super::inspect::Inspection;
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::view::{NodeStacks, Stack};
 
-/// Folds equal actors, and puts those with `marks` first.
+/// Groups identical actors, and lists the groups that have `marks` first.
 pub(super) fn stacks<'a>(
     node: &Inspection,
     actors: &[Actor],
     marks: impl Fn(usize) -> &'a [&'static str],
 ) -> Vec<Stack> {
-    // Equal tasks share their frames, so thousands of them are folded without a comparison of texts.
+    // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without comparing
+    // strings.
     let mut alike = BTreeMap::new();
     for (at, actor) in actors.iter().enumerate().filter(|(_, actor)| !actor.frames.is_empty()) {
         alike.entry((actor.frames.as_ptr(), marks(at))).or_insert((actor, 0)).1 += 1;

@@ -1,5 +1,5 @@
-//! Looks at all nodes of a test while one of its requests is unanswered: their sockets, the counters of their threads, and
-//! copies of the heaps of those that would cancel the request.
+//! Takes snapshots ("looks") of all nodes of a test while one of the test's requests is unanswered. A snapshot has the
+//! nodes' sockets and thread counters, and a heap copy of each node that would cancel the request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,36 +15,40 @@ use super::sockets::{Endpoint, Sockets};
 use crate::os::Inspected;
 use crate::util::setting;
 
-/// How long a request is unanswered before the first look.
+/// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
 
-/// How long the looks at a request are kept after its end. A test that failed may still be resolving its backtrace.
+/// How long the snapshots for a request are kept after the request ends. A failed test may still be resolving its
+/// backtrace during that time.
 const KEPT: Duration = Duration::from_secs(5);
 
-/// The time until the next look is at least this part of the age of the request, and this multiple of the time of a look.
+/// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and at least `TIMES_COST`
+/// times the duration of the last snapshot.
 const PART_OF_AGE: u32 = 4;
 const TIMES_COST: u32 = 4;
-/// On a busy machine, a look takes long without costing more.
+/// Caps the pause that is derived from a snapshot's duration. On a busy machine, a snapshot takes longer without
+/// costing more.
 const LONGEST_REST: Duration = Duration::from_millis(600);
 
-/// The most memory that is copied of one node, in bytes.
+/// The maximum size of one node's heap copy, in bytes.
 const LIMIT: u64 = 64 << 20;
 
-/// A request that may have been answered causes a copy only while all copies stay within so many bytes.
+/// The limit on the total size of all heap copies, in bytes, when copying for a request that may already have been
+/// answered.
 const IN_DOUBT: u64 = 12 << 20;
 
-/// The test's end of a connection, and the id of a request on it.
+/// Identifies a request by the test's end of the connection and the request's id on that connection.
 type RequestId = (Endpoint, u64);
 
-/// The memory of a node while a request was unanswered.
+/// Copies of a node's memory, taken while a request was unanswered.
 #[derive(Clone)]
 pub(super) enum Earlier {
     NoRoom,
-    /// The older copy, and the newer one. A task that is the same in both did not move.
+    /// The older and the newer copy. A task that is identical in both made no progress.
     Twice([Arc<Memory>; 2]),
 }
 
-/// The nodes at the last look before a failure, by their process ids.
+/// The state of the nodes in the last snapshot before a failure, keyed by process id.
 pub(super) struct Past {
     pub(super) at: Instant,
     pub(super) sockets: BTreeMap<u32, Sockets>,
@@ -55,25 +59,26 @@ struct Look {
     at: Instant,
     reason: RequestId,
     sockets: BTreeMap<u32, Sockets>,
-    /// `None` if there was no room.
+    /// The heap copy of each process, or `None` if it did not fit in the memory budget.
     memories: BTreeMap<u32, Option<Arc<Memory>>>,
 }
 
-/// The looks at the nodes of one test.
+/// The snapshots of one test's nodes.
 #[derive(Default)]
 pub(super) struct Looks {
-    /// The last two for one request, and perhaps the first one for the next.
+    /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
     looks: Vec<Look>,
-    /// When the next look for the same request is due, and the next one for any request.
+    /// `next` is when the next snapshot for the same request is due. `rested` is the earliest time of a snapshot for
+    /// any request.
     next: Option<Instant>,
     rested: Option<Instant>,
-    /// The requests that need no look: they lead to no node, or are answered.
+    /// The requests that need no snapshot, because they were not sent to a node or have been answered.
     ignored: BTreeSet<RequestId>,
     pub(super) unchanged: Unchanged,
 }
 
 impl Looks {
-    /// Takes a look if one is due. `connections` were read at the time `now`, and `read_again` returns them as they are then.
+    /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads their current state.
     pub(super) fn update(
         &mut self,
         pids: &[u32],
@@ -86,14 +91,16 @@ impl Looks {
         if last.is_some_and(|(_, seen)| seen.at + KEPT < now) {
             self.looks.clear();
         }
-        // The failure that follows an abandoned request needs its looks, so an older request must not replace them.
+        // If the client abandoned the last request, the failure that follows will need its snapshots. Do not let an
+        // older request replace them.
         let abandoned = last.filter(|(_, seen)| seen.at < now && seen.request.status != Status::Answered);
         let abandoned = abandoned.filter(|_| !self.looks.is_empty()).map(|(_, seen)| seen.request.sent_at);
         requests.retain(|(id, seen)| {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
         });
-        // One look alone says nothing, so the second one for a request comes first, and at once.
+        // A single snapshot cannot show progress, so a request's second snapshot has priority and is taken without a
+        // pause.
         let is_single = self.looks.len() % 2 == 1;
         let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
         requests
@@ -115,13 +122,14 @@ impl Looks {
             };
             self.unchanged.update(pids.iter().copied());
             let mut look = Look { at: now, reason, sockets, memories: BTreeMap::new() };
-            // The node with the request gets the room first.
+            // Copy the node that received the request first, so that it has first claim on the memory budget.
             for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
                 look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
             self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
-            // Otherwise the server may have cancelled the request during the copy.
+            // Keep the snapshot only if the request is still pending. Otherwise the server may have cancelled it during
+            // the copy.
             if self::requests(&connections)
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
             {
@@ -141,11 +149,12 @@ impl Looks {
         self.looks = self.looks.drain(kept).chain([look]).collect();
     }
 
-    /// `None` if the node needs no copy, and `Some(None)` if there is no room for one.
+    /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy does not fit in the
+    /// budget.
     fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
         let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
         let earlier = self.looks.iter().rev().find_map(|look| look.memories.get(&pid)?.clone());
-        // This comes first, since the symbols of the server take memory, too.
+        // Check the budget before `cancels_requests`, because loading the server's symbols also takes memory.
         let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 { ceiling } else { budget::left(ceiling) };
         if memory.size() > room.min(LIMIT) {
             return Some(None);
@@ -154,7 +163,7 @@ impl Looks {
             return None;
         }
         let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
-            // All looks but the last one for this request make room.
+            // Free memory by dropping all snapshots except the last one for this request, and then retry.
             let last = self.looks.pop().filter(|last| last.reason == reason);
             let has_freed = !std::mem::replace(&mut self.looks, last.into_iter().collect()).is_empty();
             has_freed.then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref())).flatten()
@@ -162,7 +171,8 @@ impl Looks {
         Some(copy.map(Arc::new))
     }
 
-    /// The nodes while a request was unanswered, if that lasted until a moment before `failed_at`.
+    /// Returns the state of the nodes during an unanswered request, if that request lasted until shortly before
+    /// `failed_at`.
     pub(super) fn past(&self, connections: &[Tracked], failed_at: Instant) -> Option<Past> {
         let [older, newer] = self.looks.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
         requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.until + RELATED)?;
@@ -179,12 +189,13 @@ fn requests(connections: &[Tracked]) -> impl Iterator<Item = (RequestId, Seen)> 
     connections.iter().filter_map(|it| it.framed.map(|seen| ((it.endpoint, seen.request.id), seen)))
 }
 
-/// The node that listens at the other end of a connection of the test.
+/// Returns the pid of the node that serves the other end of one of the test's connections.
 fn server(sockets: &BTreeMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
     sockets.iter().find(|(_, sockets)| sockets.serves(own.other())).map(|(pid, _)| *pid)
 }
 
-/// How many bytes all copies may have if a request causes one more. `trace` is the server's `PEER_TRACE`.
+/// Returns the limit on the total size of all heap copies when copying for a request with this status, or `None` if no
+/// copy is to be taken. `trace` is the server's `PEER_TRACE` setting.
 fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
     match (status, trace) {
         (_, Some(false)) | (Status::Answered, None) => None,

@@ -1,4 +1,4 @@
-//! The memory of another process, which keeps running.
+//! Reads the memory of another process while that process keeps running.
 
 use std::fs::File;
 use std::io;
@@ -9,16 +9,16 @@ use std::sync::Arc;
 use super::budget::Chunk;
 use crate::os::Inspected;
 
-/// The bytes of one read: of a value and what follows it, and of a heap.
+/// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK` for scanning a heap.
 const BLOCK: usize = 1 << 10;
 const CHUNK: usize = 256 << 10;
-/// The pages whose state is read at once.
+/// The number of page table entries that are read at once.
 const PAGES: u64 = 16 << 10;
 
 pub(super) struct Memory {
     pid: u32,
     file: File,
-    /// The heaps and stacks at an earlier time, in the order of their addresses. Empty for the present.
+    /// An earlier copy of the heaps and stacks, sorted by address. Empty when reading the live process.
     copy: Vec<(u64, Arc<Chunk>)>,
 }
 
@@ -27,13 +27,13 @@ impl Memory {
         Ok(Self { pid, file: Inspected(pid).memory()?, copy: Vec::new() })
     }
 
-    /// How many bytes its heaps and stacks use.
+    /// Returns how many bytes the heaps and stacks of the process use.
     pub(super) fn size(&self) -> u64 {
         self.heaps().iter().map(|(used, _)| used).sum()
     }
 
-    /// Copies the heaps and stacks, if all copies then have at most `ceiling` bytes. What is the same in an `earlier` copy
-    /// is shared with it.
+    /// Copies the heaps and stacks. Returns `None` if the total size of all copies would exceed `ceiling`. Chunks that
+    /// are unchanged since the `earlier` copy are shared with it.
     pub(super) fn copied(self, ceiling: u64, earlier: Option<&Self>) -> Option<Self> {
         let (mut copy, earlier) = (Vec::new(), earlier.map_or(&[][..], |earlier| &earlier.copy));
         let scanned = self.scan(&mut |start, bytes| {
@@ -52,7 +52,7 @@ impl Memory {
         scanned.is_continue().then_some(Self { copy, ..self })
     }
 
-    /// Replaces the bytes at `offset` behind `start`.
+    /// Returns a view of the memory in which the bytes at `start + offset` are replaced with `garbage`.
     #[cfg(fuzzing)]
     pub(super) fn with_garbage(self, start: u64, offset: usize, garbage: &[u8]) -> Self {
         let mut bytes = vec![0; offset + garbage.len() + BLOCK];
@@ -61,7 +61,8 @@ impl Memory {
         Self { copy: Chunk::of(&bytes, u64::MAX).map(|chunk| (start, Arc::new(chunk))).into_iter().collect(), ..self }
     }
 
-    /// Visits the used parts of all heaps and stacks, the small ones first. For unused parts, the bytes are empty.
+    /// Calls `visit` for the used parts of all heaps and stacks, smallest mapping first. For unused parts, `visit`
+    /// receives an empty slice.
     pub(super) fn scan(&self, visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
         if !self.copy.is_empty() {
             return self.copy.iter().try_for_each(|(start, chunk)| visit(*start, chunk.bytes()));
@@ -83,7 +84,7 @@ impl Memory {
         ControlFlow::Continue(())
     }
 
-    /// The private mappings without a file, and how many of their bytes are used.
+    /// Returns the private anonymous mappings, each with the number of bytes in use.
     fn heaps(&self) -> Vec<(u64, Range<u64>)> {
         let text = Inspected(self.pid).mappings_with_usage().unwrap_or_default();
         let heap = |before: &str, after: &str| {
@@ -91,7 +92,7 @@ impl Memory {
             let [start, end] = [start, end].map(|text| u64::from_str_radix(text, 16).ok());
             let kib = |name| after.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok();
             let (used, range) = ((kib("\nRss:")? + kib("\nSwap:").unwrap_or(0)) << 10, start?..end?);
-            // A sanitizer reserves terabytes for its shadow memory.
+            // Skip huge mappings, because a sanitizer reserves terabytes for its shadow memory.
             (used > 0 && range.end - range.start < 1 << 40).then_some((used, range))
         };
         let parts: Vec<&str> = text.split(" rw-p 00000000 00:00 ").collect();
@@ -116,14 +117,14 @@ impl Memory {
     }
 }
 
-/// The runs of pages that are in memory or in swap. Without the table, all are.
+/// Returns the ranges of pages that are resident or swapped out. If the page table is unavailable, returns all pages.
 fn used_pages(table: Option<&File>, pages: Range<u64>) -> Vec<Range<u64>> {
     let mut entries = vec![0; (pages.end - pages.start) as usize * 8];
     if table.is_none_or(|table| table.read_exact_at(&mut entries, pages.start * 8).is_err()) {
         return vec![pages];
     }
     let (mut runs, mut start, mut page, mut rest) = (Vec::new(), pages.start, pages.start, &entries[..]);
-    // The two highest bits of each entry say so.
+    // The two highest bits of each entry indicate whether the page is resident or swapped out.
     while let [_, _, _, _, _, _, _, flags, more @ ..] = rest {
         if *flags >> 6 == 0 {
             if start < page {
@@ -137,7 +138,7 @@ fn used_pages(table: Option<&File>, pages: Range<u64>) -> Vec<Range<u64>> {
     runs
 }
 
-/// Reads values that are near each other with one system call.
+/// A caching reader, so that values close to each other need only one system call.
 pub(super) struct Reader<'a> {
     memory: &'a Memory,
     blocks: Vec<(u64, Vec<u8>)>,
@@ -148,7 +149,7 @@ impl Reader<'_> {
         self.number(at, 8)
     }
 
-    /// The unsigned number of `size` bytes, or its low 8 bytes.
+    /// Reads an unsigned integer of `size` bytes. For a wider integer, returns the low 8 bytes.
     pub(super) fn number(&mut self, at: u64, size: u64) -> Option<u64> {
         let read = |(start, bytes): &(u64, Vec<u8>)| match (size, bytes.get(at.wrapping_sub(*start) as usize..)?) {
             (1, &[a, ..]) => Some(a.into()),

@@ -6,12 +6,14 @@ use super::actor::{Actor, Resource, Spawned};
 use super::graph::NodeState;
 use crate::stacks::hang::Missing;
 
-/// What one of these nodes has less of than all others, which agree. Two nodes are too few to say which one is unusual.
+/// Returns the kinds of threads and tasks that one node has fewer of, while all other nodes have the same count. At
+/// least three nodes are needed to tell which one is unusual.
 pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
     let mut all = Vec::new();
     for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
         let others: Vec<_> = siblings.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, it)| it).collect();
-        // A leader runs what its followers do not, and the reverse.
+        // Skip a node that runs something that no other node runs. It has a different role, such as leader among
+        // followers.
         if background(node).keys().any(|spawned| others.iter().all(|(_, all)| !all.contains_key(spawned))) {
             continue;
         }
@@ -30,7 +32,8 @@ pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
     all
 }
 
-/// One actor of each kind that a node has spawned, without those that serve clients, which come and go.
+/// Returns one actor of each kind that the node has spawned. Actors that serve clients are excluded, because they come
+/// and go.
 fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
     let is_accepted = |resource| match resource {
         Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))
@@ -49,7 +52,7 @@ mod tests {
     use crate::diag::node_id::NodeId;
     use crate::diag::stack_frame::StackFrame;
 
-    /// The counts of what is missing, if the nodes have spawned these.
+    /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
         let (id, sockets) = (NodeId::named("a"), Sockets::default());
         let frames = || [StackFrame::at("kv::flush".into(), "src/kv.rs:1", "")].into();

@@ -1,4 +1,4 @@
-//! The executables and libraries of which the frames are part.
+//! The executables and shared libraries that contain the code of stack frames.
 
 use std::fs::File;
 use std::ops::Range;
@@ -18,8 +18,8 @@ use crate::os;
 use crate::os::Inspected;
 use crate::util::mutex::Mutex;
 
-/// A file with code. It stays mapped and parsed until this process ends, because most failures of a run need the same
-/// files.
+/// An executable or a shared library. It stays mapped and parsed until this process exits, because most failures in a
+/// run need the same files.
 pub(super) struct Module {
     object: Elf,
     symbols: OnceLock<Symbols>,
@@ -29,7 +29,8 @@ pub(super) struct Module {
     has_hyper: OnceLock<bool>,
 }
 
-/// The device, the inode, the size and the time of the last write: a test may copy another build over a file.
+/// Identifies a file by device, inode, size and modification time. The inode is not enough, because a test may
+/// overwrite the file with another build.
 type FileId = (u64, u64, u64, Option<std::time::SystemTime>);
 
 static MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::new());
@@ -54,7 +55,8 @@ impl Module {
         section(self.object, name)
     }
 
-    /// The function at an address of the file, after those that are inlined there.
+    /// Returns the frames for an address in the file: first the inlined functions, then the function that contains
+    /// them.
     pub(super) fn frames(&'static self, address: u64, lines: Lines) -> Vec<StackFrame> {
         self.names().lock().frames(address, lines)
     }
@@ -71,7 +73,7 @@ impl Module {
         self.names.get_or_init(|| Mutex::new(Names::of(self.object, self.symbols(), self.units())))
     }
 
-    /// The directory in which its `main` was compiled, or nothing.
+    /// Returns the directory in which the module's `main` was compiled, or an empty string if it is unknown.
     pub(super) fn root(&'static self) -> &'static str {
         self.names().lock().root.unwrap_or_default()
     }
@@ -80,7 +82,8 @@ impl Module {
         self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
-    /// Whether it is a Rust program without line tables. Looks at those of `main` only if `closely`.
+    /// Returns whether the module is a Rust program without line tables. If `closely` is set, also checks that `main`
+    /// itself has line tables.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
         self.is_rust()
             && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())
@@ -95,7 +98,8 @@ impl Module {
     }
 }
 
-/// The executable of a process, and its addresses there, from its address 0.
+/// Returns the executable of a sampled process, and its address range in that process. The range starts at the load
+/// base.
 pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>)> {
     let mapping = code(&sample.maps).find(|mapping| mapping.path == sample.executable.0)?;
     let module = mapping.module(sample)?;
@@ -104,7 +108,7 @@ pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>
     Some((module, base..base.checked_add(size)?))
 }
 
-/// A part of a file with code that is mapped into a process.
+/// An executable segment of a file, as mapped into a process.
 pub(super) struct Mapping<'a> {
     pub(super) start: u64,
     pub(super) end: u64,
@@ -112,7 +116,7 @@ pub(super) struct Mapping<'a> {
     pub(super) path: &'a str,
 }
 
-/// The mappings with code in the text of `/proc/PID/maps`.
+/// Parses the executable mappings from the text of `/proc/PID/maps`.
 pub(super) fn code(maps: &str) -> impl Iterator<Item = Mapping<'_>> {
     maps.lines().filter_map(|line| {
         // `55d0-55d8 r-xp 00001000 fe:01 4711   /usr/bin/kv`
@@ -126,7 +130,7 @@ pub(super) fn code(maps: &str) -> impl Iterator<Item = Mapping<'_>> {
 }
 
 impl Mapping<'_> {
-    /// The file of the mapping, in a process of which there is a sample.
+    /// Returns the module for this mapping of the sampled process.
     pub(super) fn module(&self, sample: &Sample) -> Option<&'static Module> {
         let (path, executable) = &sample.executable;
         if path == self.path {
@@ -136,7 +140,8 @@ impl Mapping<'_> {
         Module::of(&File::open(library).ok()?)
     }
 
-    /// The library of this process that is most likely the same: it has the same name, and code of the same size.
+    /// Finds the library in this process that most likely matches a mapping on another host: it has the same file name
+    /// and code size.
     fn same_here(&self) -> Option<String> {
         let maps = Inspected::own().mappings().ok()?;
         let shape = |mapping: &Mapping<'_>| {
@@ -146,14 +151,15 @@ impl Mapping<'_> {
         code(&maps).find(|own| shape(own) == shape(self)).map(|own| own.path.to_owned())
     }
 
-    /// Where address 0 of the file would be in the process.
+    /// Returns the load base: the address in the process that corresponds to address 0 of the file.
     pub(super) fn base(&self, module: &Module) -> Option<u64> {
-        // Only the segment with code counts: another one may share a page of the file with it.
+        // Consider only the executable segment, because another segment may share a page of the file with it.
         let is_code = |flags| matches!(flags, SegmentFlags::Elf { p_flags } if p_flags & object::elf::PF_X != 0);
         module.object.segments().filter(|segment| is_code(segment.flags())).find_map(|segment| {
             let (offset, size) = segment.file_range();
             let is_mapped = offset < self.offset + (self.end - self.start) && self.offset < offset + size;
-            // Both addresses are of the first byte of the segment, which may be inside of the mapping.
+            // Subtract the segment's address in the file from its address in the process. The segment may start inside
+            // the mapping.
             is_mapped.then(|| self.start.wrapping_add(offset).wrapping_sub(self.offset).wrapping_sub(segment.address()))
         })
     }

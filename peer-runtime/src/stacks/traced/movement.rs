@@ -1,4 +1,5 @@
-//! Watches the threads and tasks of a node, to tell those that move from those that wait, spin, or block their runtime.
+//! Watches the threads and tasks of a node, to determine whether each makes progress, waits, spins, or blocks its
+//! runtime.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +11,11 @@ use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
 use crate::os::Inspected;
 
-/// How many tasks with the same frames are watched. The others count as the last of these.
+/// The maximum number of tasks with identical frames that are watched. Further tasks get the result of the last watched
+/// one.
 const ALIKE: usize = 32;
 
-/// How long a task must spin, or keep its thread, before that is a bug and not a piece of work.
+/// How long a task must spin or occupy its thread before that counts as a bug rather than normal work.
 const LASTING: Duration = Duration::from_secs(1);
 
 /// A running node.
@@ -26,12 +28,12 @@ pub(super) struct Process<'a> {
     pub(super) tasks: Option<&'a Tasks<'a>>,
 }
 
-/// A task, and what became of it.
+/// A task, and the observations made while watching it.
 pub(super) struct Watched {
     pub(super) task: Task,
     pub(super) first: TaskSample,
     has_moved: bool,
-    /// In how many rounds it was running, and in how many it was running or scheduled.
+    /// The number of sampling rounds in which the task was running, and in which it was running or scheduled.
     running: u32,
     runnable: u32,
 }
@@ -45,7 +47,7 @@ impl Watched {
         self.task.spawned()
     }
 
-    /// Its branches, which move if they differ from those of an earlier sample.
+    /// Returns the task's branches. They are marked as making progress if they differ from the earlier sample `before`.
     pub(super) fn since(self, before: &TaskSample) -> impl Iterator<Item = Actor> + use<> {
         let is_still = !self.first.is_running && is_same(&before.branches, &self.first.branches);
         let progress = if is_still { Progress::None } else { Progress::Moves };
@@ -53,8 +55,9 @@ impl Watched {
     }
 }
 
-/// Sets the progress of the threads in `actors`, and adds the tasks. What looks like a spin or a blocked runtime is watched
-/// until it ends, or has lasted. Other threads may compute for a long time, so their spin must last until `longest`.
+/// Sets the progress of the threads in `actors`, and appends the tasks. A suspected spin or blocked runtime is watched
+/// until it ends or has lasted for `LASTING`. Threads outside a runtime may legitimately compute for a long time, so
+/// their spin is watched for `longest`.
 pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched: Vec<Watched>, longest: Duration) {
     if watched.is_empty() && actors.iter().all(Actor::is_in_block_on) {
         return;
@@ -91,8 +94,8 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
     }
 }
 
-/// What a thread has done since its sample, and whether a longer watch is needless. `polled` has the tasks that were running
-/// in all rounds since the watch `began`.
+/// Returns a thread's progress since it was sampled, and whether that result is final. `polled` lists the tasks that
+/// were running in every round since the watch `began`.
 fn of_thread(
     process: &Process<'_>,
     thread: &Thread,
@@ -112,9 +115,9 @@ fn of_thread(
     let progress = match history.counters.until(now) {
         Progress::None if is_there == Some(false) && !keeps_task => Progress::Moves,
         Progress::None if keeps_task || actor.is_in_runtime && is_there == Some(true) => Progress::BlocksRuntime,
-        // A loop that sleeps or prints moves, but its task never yields.
+        // A loop that sleeps or prints looks like progress, but it blocks the runtime because its task never yields.
         Progress::Moves if keeps_task && history.counters.ran(now) => Progress::BlocksRuntime,
-        // In `block_on`, the tasks say what spins.
+        // For a thread in `block_on`, a spin is attributed to its tasks instead.
         Progress::Spins if actor.is_in_block_on() => Progress::Moves,
         progress => progress,
     };
@@ -126,14 +129,15 @@ fn of_thread(
     };
     let is_settled = match progress {
         Progress::None | Progress::Moves => true,
-        // On a loaded machine, a short computation takes long.
+        // Also require a minimum CPU time, because on a loaded machine even a short computation takes a long time.
         Progress::Spins => actor.is_in_runtime && has_lasted && history.counters.run_time_until(now) >= LASTING / 4,
         Progress::BlocksRuntime => has_lasted,
     };
     (progress, is_settled)
 }
 
-/// The addresses of the tasks that spin and yield. The thread of one that does not yield shows that itself.
+/// Returns the addresses of the tasks that spin but keep yielding. A task that never yields is detected through its
+/// thread instead.
 fn spinning_tasks(process: &Process<'_>, threads: &[Actor], watched: &[Watched], pace: &Pace) -> Vec<u64> {
     let polling: Vec<_> = process.users.iter().zip(threads).filter(|(_, actor)| actor.is_in_runtime).collect();
     if polling.iter().any(|(_, actor)| actor.progress != Progress::Moves) {
@@ -147,8 +151,9 @@ fn spinning_tasks(process: &Process<'_>, threads: &[Actor], watched: &[Watched],
     watched.iter().filter(spins).map(|it| it.task.address).collect()
 }
 
-/// The memory of a running task shows where it waited last, and its thread shows where it is now. So the thread stands for the
-/// task: it gets its connections and its messages, and those who wait for its end.
+/// Attributes a running task's resources to the thread that polls it: its connections, its queued messages, and the
+/// address that joiners wait for. The thread represents the task because it shows the current location, whereas the
+/// task's memory shows only the last `await`.
 fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample: &TaskSample) {
     let polls = |(thread, actor): &(&&Thread, &mut Actor)| {
         actor.is_in_runtime && actor.progress != Progress::Moves && thread.words.contains(&task.address)
@@ -176,7 +181,7 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
             let now = tasks.read(watched.task);
             watched.running += u32::from(now.is_running);
             watched.runnable += u32::from(now.is_running || now.is_scheduled);
-            // The memory of a running task says little.
+            // The memory of a running task is unreliable, so prefer a sample taken while the task was suspended.
             if watched.first.is_running && !now.is_running {
                 (watched.first, watched.has_moved) = (now, true);
             } else if !watched.first.is_running {
@@ -193,7 +198,7 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
 fn is_same(before: &[Actor], after: &[Actor]) -> bool {
     let is_same = |(a, b): (&Actor, &Actor)| {
         let is_there = Arc::ptr_eq(&a.frames, &b.frames) || a.frames.is_empty() && b.frames.is_empty();
-        // Others add to its channel, also while it is stuck.
+        // Ignore queued messages, because other actors add to the channel even while this actor is stuck.
         let is_own = |held: &&Holding| !matches!(held, Holding::Queued(_));
         is_there && a.waits == b.waits && a.holds.iter().filter(is_own).eq(b.holds.iter().filter(is_own))
     };

@@ -1,4 +1,4 @@
-//! Names the frames of one file.
+//! Symbolizes the stack frames of one executable or library.
 
 use std::cell::OnceCell;
 use std::collections::{HashMap, HashSet};
@@ -12,14 +12,14 @@ use super::symbols::{Symbols, demangled};
 use super::units::{self, Data, Unit, Units};
 use crate::diag::stack_frame::{StackFrame, is_users_file, released_package};
 
-/// The most bytes of code without a line that are skipped.
+/// The maximum number of code bytes to skip when searching for an instruction that has a line number.
 const UNNUMBERED: u64 = 1024;
 
 /// Which frames get their source location.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Lines {
     All,
-    /// Only those that were compiled with the user's code.
+    /// Only the frames from compilation units that contain user code.
     OfUser,
 }
 
@@ -29,9 +29,10 @@ pub(super) struct Names {
     units: &'static Units,
     /// The directory in which `main` was compiled. `None` if `main` has no line tables.
     pub(super) root: Option<&'static str>,
-    /// By the offset of their unit. `None` is for all units together.
+    /// The lookup contexts, keyed by the offset of their compilation unit. The key `None` is for the context that
+    /// covers all units.
     contexts: HashMap<Option<usize>, Option<Context<Data>>>,
-    /// For each unit, whether it is the user's, and whether it refers to others.
+    /// For each compilation unit: whether it contains user code, and whether it refers to other units.
     kinds: HashMap<usize, (bool, bool)>,
     dependencies: OnceCell<HashSet<String>>,
     known: HashMap<(u64, Lines), Vec<StackFrame>>,
@@ -44,14 +45,15 @@ impl Names {
         Self { object, symbols, units, root, contexts, kinds, dependencies, known }
     }
 
-    /// The function at an address of the file, after those that are inlined there.
+    /// Returns the frames for an address in the file: first the inlined functions, then the function that contains
+    /// them.
     pub(super) fn frames(&mut self, address: u64, lines: Lines) -> Vec<StackFrame> {
         if let Some(known) = self.known.get(&(address, lines)) {
             return known.clone();
         }
         let unit = self.units.at_address(address);
         let mut found = unit.and_then(|unit| self.inlined(unit, address, lines)).unwrap_or_default();
-        // With line tables only, the debug information has no paths of functions.
+        // Debug information with only line tables has no function paths, so fall back to the symbol table.
         if found.last().is_none_or(|(function, _)| !function.contains("::"))
             && let Some((_, symbol)) = self.symbols.containing(address)
         {
@@ -72,7 +74,7 @@ impl Names {
     fn inlined(&mut self, unit: Unit, address: u64, lines: Lines) -> Option<Vec<(String, Option<String>)>> {
         let offset = unit.header.offset().0;
         let (is_users, is_linked) = *self.kinds.entry(offset).or_insert_with(|| {
-            // `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
+            // A unit name looks like `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
             let name = unit.name.and_then(|name| units::text(name).split("/@/").next()).unwrap_or("src/lib.rs");
             let file = Path::new(units::directory(unit)).join(name);
             (is_users_file(&file.to_string_lossy(), self.root.unwrap_or_default()), units::refers_to_others(unit))
@@ -82,7 +84,8 @@ impl Names {
         }
         let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
         let context = context.as_ref()?;
-        // The compiler gives some instructions no line. They prepare the next one, unless the function ends first.
+        // Some instructions have no line number. They usually prepare the next line, so use that line unless the
+        // function ends first.
         let lacks_line = |at: &u64| context.find_location(*at).ok().flatten().is_some_and(|it| it.line.is_none());
         let next = (address..address.saturating_add(UNNUMBERED)).find(|at| !lacks_line(at));
         let next =
@@ -99,7 +102,8 @@ impl Names {
         Some(frames)
     }
 
-    /// The crates that cargo has downloaded. The locations of their panics name them, even without debug information.
+    /// Returns the names of the crates that cargo downloaded. They are found in the paths of panic locations, which
+    /// exist even without debug information.
     fn dependencies(&self) -> &HashSet<String> {
         self.dependencies.get_or_init(|| {
             let text = String::from_utf8_lossy(section(self.object, ".rodata").unwrap_or_default().1);
@@ -112,7 +116,8 @@ impl Names {
     }
 }
 
-/// A context parses the header of every unit that it has, so it gets only this one if that is enough.
+/// Creates a lookup context. A context parses the header of every unit that it is given, so it gets only `unit` unless
+/// `with_others` is set.
 fn context(unit: Unit, with_others: bool) -> Option<Context<Data>> {
     let all = unit.dwarf;
     let mut dwarf = Dwarf { sup: None, abbreviations_cache: Default::default(), ..*all };

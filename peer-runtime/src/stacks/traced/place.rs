@@ -1,22 +1,24 @@
-//! Where the user's code is in a stack.
+//! Finds the source location of user code in a stack.
 
 use crate::diag::location::Location;
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::trace::{Trace, UserFrame};
 
-/// How many callers a path has.
+/// The maximum number of callers that a trace lists.
 const CALLERS: usize = 5;
 
-/// The frames of a full stack from the call that recurs: the innermost calls have only begun.
+/// Returns the frames of an overflowed stack, starting at the first recursive call. The calls inside it are skipped,
+/// because they merely happened to hit the limit.
 pub(super) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
     let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
     &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
 }
 
-/// The user's frames among these, and what the innermost one has called. `None` if there is none.
+/// Extracts the user frames, and the function that the innermost one called. Returns `None` if there are no user
+/// frames.
 pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
     let at = frames.iter().position(StackFrame::is_of_user)?;
-    // An inlined function may have no path. Then `poll` and `{async_fn#0}` say nothing.
+    // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`, which are uninformative.
     let name = |frame: &StackFrame| {
         Some(short_name(&frame.function))
             .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
@@ -32,7 +34,7 @@ pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
     Some(Trace { callee: frames[..at].last().and_then(name), frames: users })
 }
 
-/// Says where the user's code is, and what it has called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+/// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub(super) fn place(frames: &[StackFrame]) -> Option<String> {
     Some(trace(frames)?.place())
 }
@@ -42,15 +44,16 @@ pub(super) fn path(frames: &[StackFrame]) -> Option<String> {
     Some(trace(frames)?.path())
 }
 
-/// `Type::method`, or the function without its path.
+/// Shortens a function path to `Type::method`, or to the bare name for a free function.
 pub(super) fn short_name<'a>(function: &'a str) -> String {
-    // Generic arguments may have closures, too: `block_on<kv::main::{async_block_env#0}>`.
+    // Ignore matches inside generic arguments, which may also contain closures:
+    // `block_on<kv::main::{async_block_env#0}>`.
     let before = |function: &'a str, mark| {
         let is_open = |text: &str| text.matches('<').count() + text.matches("->").count() > text.matches('>').count();
         function.match_indices(mark).map(|(at, _)| &function[..at]).find(|text| !is_open(text))
     };
     let function = before(function, "::{").unwrap_or(function);
-    // The mangling `v0` has the generic arguments: `sleep::<u8>`.
+    // With `v0` mangling, the name includes generic arguments, as in `sleep::<u8>`.
     let function = before(function, "::<").filter(|_| function.ends_with('>')).unwrap_or(function);
     let mut depth = 0_u32;
     let at = function.char_indices().rev().find(|(at, c)| {
@@ -60,7 +63,7 @@ pub(super) fn short_name<'a>(function: &'a str) -> String {
     });
     let (path, name) = function.split_at(at.map_or(0, |(at, _)| at));
     let name = name.split('<').next().unwrap_or_default();
-    // `<std::process::Child as Trait>::` or `std::sync::Mutex<T>::`
+    // The path now looks like `<std::process::Child as Trait>::` or `std::sync::Mutex<T>::`.
     let path = path.trim_end_matches("::").trim_start_matches('<');
     let path = path.split([' ', '<', '>']).next().unwrap_or_default();
     match path.rsplit("::").next() {

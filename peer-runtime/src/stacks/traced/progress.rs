@@ -1,4 +1,4 @@
-//! Measures whether a thread waits, works or spins, with the kernel's counters.
+//! Uses the kernel's counters to measure whether a thread waits, works or spins.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,28 +7,29 @@ use super::actor::Progress;
 use crate::os::Inspected;
 use crate::util::timeouts::{Deadline, PROGRESS};
 
-/// How many samples are taken of an idle node, and of a busy one. A task that spins and yields is neither running nor
-/// scheduled while its thread polls for I/O, so a few samples can miss it.
+/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more: a task that spins and
+/// yields is neither running nor scheduled while its thread polls for I/O, so a few samples can miss it.
 const ROUNDS: u32 = 10;
 const BUSY_ROUNDS: u32 = 40;
-/// How many threads of a node are asked whether it is busy.
+/// The maximum number of threads that are checked to decide whether a node is busy.
 const BUSIEST: usize = 8;
-/// How often a thread that spins may wait for a moment.
+/// The maximum number of brief waits that a thread may have and still count as spinning.
 const BRIEF_WAITS: u64 = 16;
-/// How long the samples of one node may wait for it to get a processor.
+/// The total time that sampling waits for one node to get CPU time.
 const STARVED: Duration = Duration::from_secs(2);
 
-/// Spaces the samples of a node. On a loaded machine, all samples between two of its time slices would be the same.
+/// Paces the sampling rounds of a node. Without pacing, all samples between two of the node's time slices on a loaded
+/// machine would be identical.
 pub(super) struct Pace {
     pid: u32,
-    /// The threads that have run longest. A task that spins may move between them.
+    /// The threads with the most CPU time. A spinning task may migrate between them.
     threads: Vec<u32>,
     deadline: Deadline,
-    /// Whether a thread has run for a round, and was still runnable.
+    /// Whether some thread ran during a round and was still runnable afterwards.
     was_busy: bool,
     /// How many rounds have passed.
     taken: u32,
-    /// In how many of them no thread was runnable.
+    /// The number of rounds in which no thread was runnable.
     idle: u32,
 }
 
@@ -42,7 +43,7 @@ impl Pace {
         Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
     }
 
-    /// How many rounds one watch has.
+    /// Returns the number of sampling rounds in one watch.
     pub(super) fn rounds(&self) -> u32 {
         if self.threads.is_empty() { ROUNDS } else { BUSY_ROUNDS }
     }
@@ -51,13 +52,14 @@ impl Pace {
         self.taken
     }
 
-    /// Whether a task spins that was running, and running or scheduled, in so many rounds. `is_alone` says that nothing
-    /// else can have kept it in the queue.
+    /// Returns whether a task spins, given the number of rounds in which it was `running` and in which it was
+    /// `runnable` (running or scheduled). `is_alone` means that nothing else can have kept the task in the run queue.
     pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
-        // On a loaded machine, a worker loses its processor just when it has scheduled the task and wakes another worker.
-        // Then no sample may find the task running.
+        // On a loaded machine, a worker tends to be preempted just after it schedules the task and wakes another
+        // worker. In that case, every sample may find the task scheduled but not running.
         let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
-        // A task that pauses between pieces of work lets all threads sleep.
+        // Require few idle rounds: a task that pauses between pieces of work lets all threads sleep, and is not
+        // spinning.
         self.was_busy && self.idle <= self.taken / 10 && is_polled && runnable > self.taken / 2
     }
 
@@ -80,7 +82,8 @@ impl Pace {
     }
 }
 
-/// Since when each thread has not begun a wait, and its stack pointer if it is in one. The keys are the ids of the threads.
+/// For each thread id: the earliest counters since which the thread has begun no new wait, and its stack pointer if it
+/// is waiting.
 #[derive(Clone, Default)]
 pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
 
@@ -101,21 +104,22 @@ impl Unchanged {
     }
 }
 
-/// The threads of a node right after their stacks were sampled.
+/// The state of a node's threads immediately after their stacks were sampled.
 #[derive(Default)]
 pub(super) struct Baseline(BTreeMap<u32, History>);
 
 #[derive(Clone, Copy)]
 pub(super) struct History {
     pub(super) counters: Counters,
-    /// How long before the sample it has not begun a wait, as far as that is known.
+    /// For how long before the sample the thread is known to have begun no new wait.
     pub(super) unchanged_for: Duration,
-    /// Its stack pointer, if it spent that time in one wait.
+    /// The thread's stack pointer, if it spent all of `unchanged_for` in a single wait.
     pub(super) asleep_at: Option<u64>,
 }
 
 impl Baseline {
-    /// `before` was updated just before the sample, which counts as a wait.
+    /// Reads the counters of a process's threads. `before` must have been updated just before the stacks were sampled,
+    /// because sampling counts as a wait.
     pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
         let history = |tid| {
             let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
@@ -135,9 +139,9 @@ impl Baseline {
 pub(super) struct Counters {
     at: Instant,
     is_runnable: bool,
-    /// How often it has begun to wait.
+    /// The number of times that the thread has begun to wait (voluntary context switches).
     waits: u64,
-    /// How long it has run. Some kernels do not count this.
+    /// The thread's CPU time. Some kernels do not report it.
     active: Option<Duration>,
 }
 
@@ -155,12 +159,12 @@ impl Counters {
         Some(Self { at: Instant::now(), is_runnable: value("\nState:")? == "R", waits, active })
     }
 
-    /// Whether it runs, and has run for some time.
+    /// Returns whether the thread is runnable and has already used some CPU time.
     fn may_spin(self) -> bool {
         self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS / 8)
     }
 
-    /// Whether it got a processor until `later`. On a loaded machine, it may get none.
+    /// Returns whether the thread got CPU time between this reading and `later`. On a loaded machine, it may get none.
     pub(super) fn ran(self, later: Self) -> bool {
         later.waits > self.waits || self.active.zip(later.active).is_none_or(|(before, after)| after > before)
     }
@@ -169,20 +173,23 @@ impl Counters {
         later.at.saturating_duration_since(self.at)
     }
 
-    /// How long it ran until `later`. Where the kernel does not count that, it may have run all the time.
+    /// Returns the thread's CPU time between this reading and `later`. If the kernel does not report CPU time, returns
+    /// the elapsed time.
     pub(super) fn run_time_until(self, later: Self) -> Duration {
         self.active.zip(later.active).map_or(self.time_until(later), |(before, after)| after.saturating_sub(before))
     }
 
-    /// What the thread did until `later`.
+    /// Classifies the thread's progress between this reading and `later`.
     pub(super) fn until(self, later: Self) -> Progress {
         let waits = later.waits.saturating_sub(self.waits);
-        // A spin may wait for the kernel now and then, such as for a page while its memory is read.
+        // A spinning thread may still wait for the kernel occasionally, for example for a page while its memory is
+        // being read.
         let is_busy =
             waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
         match later.is_runnable {
             true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
-            // A thread that was traced may still be on its way back into its wait.
+            // Allow one extra wait: a thread that was just traced may still have been returning to its interrupted
+            // wait.
             false if waits <= u64::from(self.is_runnable) => Progress::None,
             _ => Progress::Moves,
         }

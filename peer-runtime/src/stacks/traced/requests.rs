@@ -10,16 +10,16 @@ use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
 use crate::stacks::hang::{Link, State};
 
-/// A request that is younger may simply be under way.
+/// A request younger than this is not reported, because it may simply still be in progress.
 const YOUNGEST: Duration = Duration::from_millis(150);
 
-/// A request that is younger counts only if its server is seen to work on it.
+/// A request younger than this is reported only if its server is seen to be working on it.
 const SILENT: Duration = Duration::from_millis(450);
 
-/// The most connections that are followed.
+/// The maximum number of connections whose wait chains are followed.
 const FOLLOWED: usize = 64;
 
-/// Whether the connections of a node may have the control frames of HTTP/2.
+/// Whether a node's connections may carry HTTP/2 control frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
     Http2,
@@ -27,18 +27,18 @@ pub(super) enum Framing {
     Unknown,
 }
 
-/// The connections of the test, and what is needed to judge them.
+/// The test's connections, and the context needed to decide whether their requests are unanswered.
 #[derive(Clone, Copy)]
 pub(super) struct Clients<'a> {
     pub(super) connections: &'a [Tracked],
-    /// For each node.
+    /// The framing of each node, by node index.
     pub(super) framings: &'a [Framing],
     pub(super) failed_at: Instant,
     /// When the connections were read last.
     pub(super) read_at: Instant,
 }
 
-/// A request, and where it leads.
+/// An unanswered request, and the wait chain behind it.
 pub(super) struct Unanswered {
     pub(super) node: usize,
     pub(super) port: u16,
@@ -49,7 +49,7 @@ pub(super) struct Unanswered {
 impl Clients<'_> {
     /// The last request on a connection to a node.
     pub(super) fn last_request(self, connection: &Tracked, node: usize, chains: Option<&Chains<'_>>) -> Option<Seen> {
-        // A server on hyper may have a protocol of its own, too.
+        // A server that uses hyper may also serve its own protocol, on connections that user code handles directly.
         let is_users = chains.and_then(|it| Some((it.graph, it.graph.across(connection.endpoint, None)?))).is_some_and(
             |(graph, edge)| {
                 let mut actors = graph.holders(edge.key).iter().map(|holder| graph.actor(holder.id)).peekable();
@@ -66,9 +66,12 @@ impl Clients<'_> {
         }
     }
 
-    /// Those that the test has given up come first, since its background clients still wait. Then the newest comes first,
-    /// since subscriptions are older. If the test's connections show none, those that only a server shows: the client may be
-    /// another process, or have given up before it was watched.
+    /// Returns the unanswered requests, most relevant first. Requests that the test has abandoned come first, because
+    /// those still pending may belong to background clients. After that, newer requests come first, because older ones
+    /// may be subscriptions.
+    ///
+    /// If the test's connections show no unanswered request, returns the requests that are visible only on a server.
+    /// Their client may be another process, or may have given up before it was watched.
     pub(super) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
         let nodes = chains.graph.nodes;
         let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
@@ -83,7 +86,7 @@ impl Clients<'_> {
             })
             .collect();
         let is_open = |seen: &Seen| seen.at == self.read_at;
-        // A busy test always has requests under way.
+        // Rank young pending requests last, because a busy test always has requests in progress.
         let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
         seen.sort_by_key(|(.., seen)| (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at)));
         let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
@@ -114,7 +117,7 @@ impl Clients<'_> {
                 let edge = graph.across(client, None).filter(|_| is_served && all.len() < FOLLOWED);
                 if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
                     let followed = chains.behind_edge(edge);
-                    // A server that only writes to a subscriber looks like this, too.
+                    // A server that only writes to a subscriber also looks busy, so require further evidence.
                     let is_idle = |state| matches!(state, State::Waits(Some(kind)) if kind.is_idle());
                     let is_handler = followed.actors.first().is_some_and(|id| graph.actor(*id).is_handler);
                     let owes = followed
@@ -132,7 +135,8 @@ impl Clients<'_> {
     }
 }
 
-/// Whether the node at the other end of a connection does something else than to wait for the next request on it.
+/// Returns whether the node at the other end of a connection is doing anything other than waiting for the next request
+/// on it.
 fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
     let holders = chains.graph.holders(edge.key);
     let has_users = holders.iter().any(|it| !chains.graph.actor(it.id).frames.is_empty());
@@ -141,7 +145,7 @@ fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
         || has_users && !holders.iter().any(|it| it.is_reader)
 }
 
-/// The position of the node that a connection of the test leads to. The node may have closed its end.
+/// Returns the index of the node that one of the test's connections leads to. The node may have closed its end.
 pub(super) fn server<'a>(nodes: impl Iterator<Item = &'a Sockets> + Clone, own: Endpoint) -> Option<usize> {
     let mut listeners = nodes.clone().enumerate().filter(|(_, sockets)| sockets.listener(own.remote).is_some());
     match (listeners.next(), listeners.next()) {

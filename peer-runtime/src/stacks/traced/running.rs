@@ -1,16 +1,17 @@
-//! The remote functions that the threads of a node run.
+//! Finds the remote functions that a node's threads are running.
 
 use super::place::path;
 use super::thread::Thread;
 use crate::stacks::view::Functions;
 
-/// The remote functions that a node runs: its name, that of the function, and where the function is.
+/// Returns the remote functions that a node is running, each as node name, function path and current source location.
 pub(super) fn running<'a>(
     node: &'a str,
     threads: &'a [Thread],
     functions: &'a Functions,
 ) -> impl Iterator<Item = (String, String, String)> + 'a {
-    // A thread that a function has started may run on when the function has returned.
+    // Check that the call is still in flight, because a thread that a function started may keep running after the
+    // function returns.
     let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;

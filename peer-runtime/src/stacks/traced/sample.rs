@@ -13,10 +13,10 @@ use crate::os::{self, Registers, tracer};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, STOPPED};
 
-/// The most that is copied of one stack, and of all stacks of a process, in bytes.
+/// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
 const PROCESS: usize = 16 << 20;
-/// The size of a page, and how many of them the stack pointer may be below the stack.
+/// The page size, and the maximum number of pages by which the stack pointer may lie below the stack after an overflow.
 const PAGE: u64 = 4 << 10;
 const GUARD: u64 = 16;
 /// How far below the stack pointer a function may write.
@@ -27,17 +27,17 @@ pub(crate) struct Sample {
     pub(super) threads: Vec<ThreadSample>,
     /// The mappings of the process, as `/proc/PID/maps` lists them.
     pub(super) maps: String,
-    /// The path of the executable as the mappings have it, and the file, to which the path may no longer lead.
+    /// The executable's path as listed in the mappings, and the open file. The path may no longer refer to that file.
     pub(super) executable: (String, File),
     /// The text of `/proc/PID/status`.
     status: String,
-    /// Whether its tracer has found it stopped by a signal. `status` does not show that for a traced process.
+    /// Whether the tracer found the process stopped by a signal. `status` does not show this for a traced process.
     was_stopped: bool,
-    /// Whether the process runs on this machine, so that its paths are right here.
+    /// Whether the process runs on this machine, so that its file paths are valid here.
     pub(super) is_here: bool,
 }
 
-/// What a node copies of itself.
+/// The stacks and process information that a node collects about itself.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Copied {
     pub(super) threads: Vec<ThreadSample>,
@@ -48,7 +48,7 @@ pub(super) struct Copied {
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct ThreadSample {
-    /// Its id, if it was traced.
+    /// The thread id, if the thread was sampled by tracing.
     #[serde(skip)]
     pub(super) tid: Option<u32>,
     pub(super) registers: Registers,
@@ -57,10 +57,10 @@ pub(super) struct ThreadSample {
     pub(super) stack: Vec<u8>,
 }
 
-/// Samples several processes side by side. Returns `None` for those that cannot be traced: they have ended, or the kernel
-/// refuses it.
+/// Samples several processes in parallel. The result is `None` for a process that cannot be traced, because it has
+/// exited or the kernel refuses.
 pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
-    /// A thread that is traced cannot be traced again. Two tests may share a node.
+    /// Serializes sampling, because two tests may share a node and a thread can have only one tracer.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
     let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
@@ -78,7 +78,8 @@ impl Sample {
         Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: true })
     }
 
-    /// The copy that a process on another host has made. It runs the executable of this process.
+    /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
+    /// as this one.
     pub(super) fn elsewhere(Copied { threads, maps, executable, status }: Copied) -> io::Result<Self> {
         let executable = (executable, Inspected::own().executable()?);
         Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
@@ -86,7 +87,7 @@ impl Sample {
 
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
-        // This needs no system call for tracing, which some containers forbid.
+        // Reading the memory needs no tracing system call, which some containers forbid.
         let memory = Inspected(pid).memory()?;
         Self::copied(pid, vec![ThreadSample::read(&memory, Registers::at_crash(registers), STACK)])
     }
@@ -96,7 +97,7 @@ impl Sample {
         self.was_stopped || self.status("State").is_some_and(|state| state.starts_with('T'))
     }
 
-    /// Whether the stack of the first thread is full.
+    /// Returns whether the stack of the sample's first thread has overflowed.
     pub(super) fn has_overflowed(&self) -> bool {
         let Some(thread) = self.threads.first() else { return false };
         let readable = self.maps.lines().filter_map(|line| line.split_once(" rw")?.0.split_once('-'));
@@ -105,14 +106,14 @@ impl Sample {
         !ranges.any(|range| range.contains(&thread.registers.sp.saturating_sub(RED_ZONE)))
     }
 
-    /// A value that the kernel reports for the process.
+    /// Returns the value of a field in `/proc/PID/status`.
     pub(super) fn status(&self, name: &str) -> Option<&str> {
         self.status.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
     }
 
     fn traced(pid: u32) -> io::Result<Self> {
         let memory = Inspected(pid).memory()?;
-        // Before its threads stop for this look.
+        // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
         let tids: Vec<u32> = Inspected(pid).threads().collect();
         let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
@@ -142,7 +143,7 @@ impl ThreadSample {
         Self { tid: None, registers, start, stack }
     }
 
-    /// Removes what belongs to the memory behind the stack.
+    /// Removes the copied bytes that lie beyond the end of the stack.
     pub(super) fn trim(&mut self, maps: &str) {
         if let Some(end) = end_of_stack(maps, self.start) {
             self.stack.truncate(usize::try_from(end - self.start).unwrap_or(usize::MAX));
@@ -162,8 +163,8 @@ impl ThreadSample {
     }
 }
 
-/// Where the stack with this address ends, in the text of `/proc/PID/maps`. After a stack overflow, the address is in the
-/// mapping below the stack, which guards it.
+/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. After a stack overflow,
+/// the address lies in the guard mapping below the stack.
 pub(super) fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
     let number = |text| u64::from_str_radix(text, 16).ok();
     let mappings = maps.lines().filter_map(|line| {

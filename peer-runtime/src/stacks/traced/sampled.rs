@@ -1,4 +1,4 @@
-//! Several nodes at one moment. Their stacks are unwound when they are first read.
+//! A snapshot of several nodes. Their stacks are unwound on first use.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -23,13 +23,13 @@ use crate::util::timeouts;
 
 pub(super) struct Node {
     pub(super) id: NodeId,
-    /// Its process, if it runs on this machine.
+    /// The node's process id, if it runs on this machine.
     pub(super) pid: Option<u32>,
     pub(super) sample: Sample,
     pub(super) baseline: Baseline,
 }
 
-/// What the inspection of all nodes has found.
+/// The results of inspecting all nodes.
 #[derive(Default)]
 pub(super) struct Found {
     pub(super) hang: Hang,
@@ -60,7 +60,7 @@ impl Sampled {
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
         let (connections, read_at) =
             if pids.is_empty() { (Vec::new(), failed_at) } else { unanswered::read_connections() };
-        // This expires soon.
+        // Fetch the earlier snapshots before the slow inspection, because they expire soon.
         let past = unanswered::past(&pids, &connections, failed_at);
         let all = self.side_by_side(past.as_ref(), budget);
         let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
@@ -115,11 +115,11 @@ impl Sampled {
         })
     }
 
-    /// Compares the nodes that run the same executable, and of which nothing is unknown.
+    /// Finds missing threads and tasks by comparing nodes that run the same executable and were inspected completely.
     fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
         let mut executables = BTreeMap::<_, Vec<_>>::new();
         for ((node, state), inspection) in self.nodes.iter().zip(states).zip(all) {
-            // A node that runs none of the user's code has another role.
+            // Skip a node that runs no user code, because it has a different role.
             if inspection.notes.is_empty() && !inspection.spawned.is_empty() {
                 executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
@@ -128,7 +128,8 @@ impl Sampled {
     }
 }
 
-/// A node now, or at the last look. What was not copied then is taken to be as it is now.
+/// Returns a node's current state, or its state in the `past` snapshot. Parts that the snapshot lacks are taken from
+/// the current state.
 fn state<'a>(node: &'a Node, inspection: &'a Inspection, past: Option<&'a Past>) -> NodeState<'a> {
     let actors = inspection.earlier.as_ref().filter(|_| past.is_some()).unwrap_or(&inspection.actors);
     let sockets = past.and_then(|past| past.sockets.get(&node.pid?)).unwrap_or(&inspection.sockets);
@@ -143,7 +144,8 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
     }
 }
 
-/// Whether the copies show more of the unanswered requests than the present, which has no proof that they would hide.
+/// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state. Returns
+/// false if using them would hide a current cycle or stall.
 fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
         let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());
@@ -154,7 +156,7 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
     !hides && shown(earlier) > shown(now)
 }
 
-/// Gives an age to what the copies show and the present does not.
+/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the current state.
 fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>) {
     for request in &mut earlier.requests {
         request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));

@@ -13,7 +13,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// A socket of IPv6 shows its connections of IPv4 with mapped addresses.
+    /// Creates an endpoint with canonical addresses, because an IPv6 socket reports IPv4 connections with IPv4-mapped
+    /// addresses.
     pub(super) fn new(local: SocketAddr, remote: SocketAddr) -> Self {
         let [local, remote] = [local, remote].map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
         Self { local, remote }
@@ -35,9 +36,9 @@ pub(super) struct Socket {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sockets {
-    /// By their descriptors.
+    /// The open sockets, keyed by file descriptor.
     pub(super) open: BTreeMap<u64, Socket>,
-    /// The connections in the queues of its listeners.
+    /// The connections that wait in the accept queues of the process's listeners.
     pub(super) unaccepted: Vec<Socket>,
 }
 
@@ -46,7 +47,8 @@ impl Sockets {
         Self::of_all(&[pid]).remove(&pid).unwrap_or_default()
     }
 
-    /// The sockets of several processes. Their table is slow to read, and those of one network namespace share it.
+    /// Returns the sockets of several processes. The kernel's TCP table is slow to read, so it is read only once per
+    /// network namespace.
     pub(super) fn of_all(pids: &[u32]) -> BTreeMap<u32, Self> {
         let mut tables = BTreeMap::new();
         let of = |&pid: &u32| {
@@ -61,7 +63,7 @@ impl Sockets {
         pids.iter().map(of).collect()
     }
 
-    /// `descriptors` has each descriptor with its inode.
+    /// Selects a process's sockets from the TCP table. `descriptors` lists pairs of file descriptor and inode.
     fn read(descriptors: &[(u64, u64)], table: &[TcpRow]) -> Self {
         let rows: Vec<(u64, Socket)> = table.iter().map(|row| (row.inode, socket(row))).collect();
         let by_inode: BTreeMap<u64, Socket> = rows.iter().copied().collect();
@@ -71,13 +73,13 @@ impl Sockets {
         Self { unaccepted: queued.map(|(_, socket)| *socket).collect(), ..listening }
     }
 
-    /// Whether it has this end of a connection, and a client has opened that.
+    /// Returns whether the process has this endpoint as the server side of a connection.
     pub(super) fn serves(&self, endpoint: Endpoint) -> bool {
         self.listener(endpoint.local).is_some()
             && self.open.values().chain(&self.unaccepted).any(|it| it.endpoint == endpoint)
     }
 
-    /// Its listener that accepts the connections to this address.
+    /// Returns the process's listener for connections to this address.
     pub(super) fn listener(&self, address: SocketAddr) -> Option<Endpoint> {
         let accepts = |local: SocketAddr| {
             local.port() == address.port() && (local.ip().is_unspecified() || local.ip() == address.ip())
@@ -88,7 +90,7 @@ impl Sockets {
 
 fn socket(&TcpRow { local, remote, state, queued, .. }: &TcpRow) -> Socket {
     let (is_listener, is_hung_up) = (state == TcpState::Listening, state == TcpState::HungUp);
-    // The end of the data counts as a byte.
+    // The kernel counts the end of the stream (FIN) as one queued byte.
     let has_unread_data = queued > u64::from(is_hung_up);
     Socket { endpoint: Endpoint::new(local, remote), is_listener, is_hung_up, has_unread_data }
 }

@@ -1,4 +1,5 @@
-//! The symbol table of one file. Users build this crate without optimization, so nothing here sorts or decodes all names.
+//! The symbol table of one file. Users build this crate without optimization, so this module avoids sorting or
+//! demangling all names.
 
 use std::ffi::CStr;
 
@@ -7,7 +8,7 @@ use object::elf::{STT_FUNC, Sym64};
 
 use super::sections::{Elf, section};
 
-/// The bytes of code that share a bucket.
+/// The size of the address range that one bucket of functions covers, in bytes.
 const BUCKET: u64 = 16 << 10;
 
 pub(super) struct Symbols {
@@ -41,7 +42,8 @@ impl Symbols {
         (at - address(symbol) < symbol.st_size.get(NativeEndian)).then(|| (address(symbol), demangled(name)))
     }
 
-    /// The addresses of the Rust functions whose mangled path begins so, in a crate or in any: `7runtime4task`.
+    /// Returns the addresses of the Rust functions whose mangled path after the crate name starts with `path`, such as
+    /// `7runtime4task`. If `of_crate` is given, only that crate is searched.
     pub(super) fn find<'a>(&'a self, of_crate: Option<&'a str>, path: &'a str) -> impl Iterator<Item = u64> + 'a {
         self.buckets.iter().flatten().filter_map(move |symbol| {
             let (name, rest) = split_crate(self.name(symbol))?;
@@ -50,7 +52,7 @@ impl Symbols {
         })
     }
 
-    /// The name of a symbol, and all names behind it.
+    /// Returns the rest of the string table, starting at the symbol's name.
     fn name(&self, symbol: &Sym64<NativeEndian>) -> &'static [u8] {
         self.strings.get(symbol.st_name.get(NativeEndian) as usize..).unwrap_or_default()
     }

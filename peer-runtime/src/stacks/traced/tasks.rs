@@ -1,7 +1,8 @@
 //! Finds the tokio tasks in the memory of a process, and reads where they wait.
 //!
-//! A task begins with a header that points to a vtable, and the vtable has the task's `poll` function. The debug
-//! information of that function has the type of the future. An async function is an enum with a variant for each `await`.
+//! A task begins with a header that points to a vtable, and the vtable contains the task's `poll` function. The debug
+//! information for that function gives the type of the future. The future of an async function is an enum with one
+//! variant for each `await`.
 
 mod awaits;
 mod entries;
@@ -31,16 +32,17 @@ use super::units::Units;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 
-/// The most tasks that are read of one node.
+/// The maximum number of tasks that are read from one node.
 const TASKS: usize = 50_000;
 
-/// What is known about the tasks of one executable.
+/// Cached type information about the tasks of one executable.
 pub(super) struct TaskTypes {
     plans: Plans,
     interned: Interned,
-    /// By the address in the file at which a thread waits.
+    /// The local variables in scope, keyed by the file address at which a thread waits.
     variables: BTreeMap<u64, Vec<Variable>>,
-    /// By the address of their `poll`; `None` until such a task is found.
+    /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None` until a task of that
+    /// type is found.
     layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
 }
 
@@ -59,7 +61,8 @@ impl TaskTypes {
         Some(*self.layouts.get_mut(&poll)?.get_or_insert_with(|| TaskLayout::of(&mut self.plans.types, poll)))
     }
 
-    /// The layout of any task: all have the same header. The user's code comes first in an executable.
+    /// Returns the layout of an arbitrary task, since all tasks have the same header. Tries the lowest addresses,
+    /// because user code comes first in an executable.
     fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
         let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
         polls.iter().find_map(|poll| self.layout(*poll).filter(Result::is_ok)).or_else(|| self.layout(*polls.first()?))
@@ -70,13 +73,13 @@ impl TaskTypes {
 #[derive(Clone, Copy)]
 pub(super) struct Task {
     pub(super) address: u64,
-    /// The offset of its state.
+    /// The offset of the task's state word. `None` for a future in `block_on`.
     state: Option<u64>,
     future: (u64, &'static Plan),
 }
 
 impl Task {
-    /// Tasks of one type share their plan.
+    /// Returns an id for the task's type. The id is the address of the plan, which all tasks of one type share.
     pub(super) fn spawned(self) -> u64 {
         std::ptr::from_ref(self.future.1).addr() as u64
     }
@@ -87,7 +90,7 @@ impl Task {
 pub(super) struct TaskSample {
     pub(super) is_running: bool,
     pub(super) is_scheduled: bool,
-    /// For a task that is running, where it waited last.
+    /// The branches in which the task waits. For a running task, they show where it last waited.
     pub(super) branches: Vec<Actor>,
 }
 
@@ -95,12 +98,13 @@ pub(super) struct TaskSample {
 pub(super) struct Tasks<'a> {
     pub(super) types: &'a Mutex<TaskTypes>,
     pub(super) memory: &'a Memory,
-    /// The addresses of the executable, from its address 0.
+    /// The executable's address range in the process, starting at its load base.
     pub(super) image: Range<u64>,
 }
 
 impl Tasks<'_> {
-    /// Finds the tasks until `deadline`. Adds a note if some are missing for another reason.
+    /// Searches the memory for tasks until `deadline`. Adds a note if tasks are missed for any reason other than the
+    /// deadline.
     pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
         let mut note = |why| {
             notes.insert(String::from(match why {
@@ -110,7 +114,7 @@ impl Tasks<'_> {
         };
         let (mut tasks, mut vtables) = (Vec::new(), BTreeMap::new());
         let Some(Ok(header)) = self.types.lock().header().map(|header| header.map_err(&mut note)) else { return tasks };
-        // The caller notices a deadline that has passed.
+        // Ignore whether the scan stopped early: the caller checks the deadline itself.
         let _ = self.memory.scan(&mut |start, bytes| {
             for (offset, vtable) in headers(bytes, &header, &self.image) {
                 let future = vtables.entry(vtable).or_insert_with(|| {
@@ -134,19 +138,19 @@ impl Tasks<'_> {
         tasks
     }
 
-    /// The future of a thread in `block_on`.
+    /// Returns the future that a thread is running in `block_on`.
     pub(super) fn blocked_on(&self, thread: &Thread) -> Option<Task> {
         let mut calls = thread.calls.iter().filter(|call| call.function.contains("::block_on"));
         let (address, of) = calls.find_map(|call| self.local(call, "Pin<&mut "))?;
         Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
     }
 
-    /// The value of the pointer in a call whose type begins so.
+    /// Reads the local pointer variable of `call` whose type name starts with `of_type`.
     pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {
         self.memory.reader().word(self.local(call, of_type)?.0)
     }
 
-    /// What the variables of the user's functions in a thread hold.
+    /// Returns the resources held by the local variables of the user functions on a thread's stack.
     pub(super) fn held_by(&self, thread: &Thread) -> Vec<Holding> {
         let (TaskTypes { plans, interned, variables, .. }, base) = (&mut *self.types.lock(), self.image.start);
         let mut all = Vec::new();
@@ -158,7 +162,8 @@ impl Tasks<'_> {
                     let plan = plans.of(variable.of, Role::Owned);
                     let may_be_gone = variable.was_called && !library::survives_calls(plans.types.get(variable.of));
                     let held = Walk::new(plans, interned, memory, base).holdings(plan, address);
-                    // A descriptor that was closed leads nowhere.
+                    // Keep sockets even if the variable may have been consumed, because a closed descriptor matches no
+                    // connection.
                     let is_socket = |held: &Holding| matches!(held, Holding::Sure(Resource::Socket(_)));
                     all.extend(held.into_iter().filter(|held| !may_be_gone || is_socket(held)));
                 }
@@ -167,7 +172,8 @@ impl Tasks<'_> {
         all
     }
 
-    /// The address and the type of a local variable. Optimized code has few at a fixed address.
+    /// Returns the address and type of the local variable whose type name starts with `of_type`. In optimized code, few
+    /// variables have a fixed address.
     fn local(&self, call: &Call, of_type: &str) -> Option<(u64, entries::Id)> {
         let entries = &mut self.types.lock().plans.types.entries;
         let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
@@ -191,7 +197,7 @@ impl Tasks<'_> {
             branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
             branch.spawned = if plans.is_call(plan) { 0 } else { task.spawned() };
         }
-        // A task that yields is in a list of its worker, and its state does not say so.
+        // A task that has yielded is on a list of its worker, but its state word does not mark it as scheduled.
         let yields =
             |branch: &Actor| branch.frames.first().is_some_and(|callee| callee.function.starts_with(library::YIELD));
         let is_scheduled = state & library::NOTIFIED != 0 || branches.iter().any(yields);
@@ -199,18 +205,19 @@ impl Tasks<'_> {
     }
 }
 
-/// The offsets in `bytes` that look like the header of a live task, each with its vtable.
+/// Returns the offsets in `bytes` that look like the header of a live task, each with its vtable address.
 fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u64)> {
     let word = |at: u64| bytes.get(at as usize..).and_then(<[u8]>::first_chunk).map_or(0, |it| u64::from_le_bytes(*it));
-    // This loop runs eight million times for each GiB, without optimization. So it first compares one byte: the highest
-    // one that the addresses of the executable use.
+    // This loop runs eight million times per GiB, in an unoptimized build. As a fast filter, it first compares a single
+    // byte: the most significant byte that the executable's addresses use.
     let byte = u64::from(image.end.max(1).ilog2() / 8);
     let [low, high] = [image.start, image.end].map(|address| address.to_le_bytes()[byte as usize]);
     let (mut found, mut at, size) = (Vec::new(), layout.vtable + byte, bytes.len() as u64);
     while at < size {
         if low <= bytes[at as usize] && bytes[at as usize] <= high {
             let (start, vtable) = (at - byte - layout.vtable, word(at - byte));
-            // The state has flags, and above them a count of references. An allocator writes pointers into freed tasks.
+            // The state word has flags in its low bits and a reference count above them. The range check rejects freed
+            // tasks, into which the allocator writes pointers.
             let is_live = |state| state & library::COMPLETE == 0 && (8..1 << 32).contains(&state);
             if image.contains(&vtable) && is_live(word(start + layout.state)) && word(start + layout.owner) != 0 {
                 found.push((start, vtable));

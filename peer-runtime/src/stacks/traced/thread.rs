@@ -1,4 +1,4 @@
-//! A thread as a sample of its process shows it.
+//! A thread, as seen in a sample of its process.
 
 use super::actor::{Actor, Resource, Wait, WaitKind};
 use crate::diag::stack_frame::StackFrame;
@@ -6,52 +6,53 @@ use crate::diag::stack_frame::StackFrame;
 /// A thread of a node.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Thread {
-    /// Its id, if it was traced.
+    /// The thread id, if the thread was sampled by tracing.
     pub(super) tid: Option<u32>,
-    /// Innermost first.
+    /// The stack frames, innermost first.
     pub(super) frames: Vec<StackFrame>,
     pub(super) calls: Vec<Call>,
-    /// The address of the lock or the event for which it waits.
+    /// The futex address of the lock or event that the thread waits for.
     pub(super) futex: Option<u64>,
-    /// The words on its stack.
+    /// The contents of the thread's stack, as 64-bit words.
     pub(super) words: Vec<u64>,
-    /// The address of the first of those words.
+    /// The address of the first element of `words`.
     pub(super) stack_pointer: u64,
 }
 
-/// A function on a stack that is not inlined.
+/// A physical stack frame: a call of a function that was not inlined.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
     pub(super) function: String,
     /// The address of the function.
     pub(super) start: u64,
-    /// The address of the instruction that it executes.
+    /// The address of the current instruction in the function.
     pub(super) address: u64,
     /// The address of the function in its file.
     pub(super) start_in_file: u64,
-    /// The line that it executes, if it is a function of the user.
+    /// The current source line, if the function is user code.
     pub(super) users_line: Option<u32>,
     /// The stack pointer and the frame pointer.
     pub(super) registers: [u64; 2],
 }
 
 impl Thread {
-    /// The remote function that it runs, if any.
+    /// Returns the remote function that the thread is running, if any.
     pub(super) fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
-        // The outermost one was called. It may call others.
+        // Search from the outermost frame: that remote function was called remotely, and it may call other remote
+        // functions directly.
         let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
         self.frames.iter().rev().find_map(of_frame).map(String::as_str)
     }
 
-    /// Whether the path of one of its functions contains this text.
+    /// Returns whether any function on the thread's stack has a path that contains this text.
     pub(super) fn is_in(&self, path: &str) -> bool {
         self.calls.iter().any(|call| call.function.contains(path))
     }
 
-    /// `None` if it runs none of the user's code.
+    /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn actor(&self) -> Option<Actor> {
         let (inner, outer) = self.frames.split_at(self.frames.iter().position(StackFrame::is_of_user)?);
-        // The code that started the runtime is no caller of a task.
+        // Stop at the task boundary, because the code that started the runtime is not a caller of the task.
         let callers = outer.iter().take_while(|frame| !frame.function.starts_with("tokio::runtime::task::"));
         let frames = inner.last().into_iter().chain(callers.filter(|frame| frame.is_of_user())).cloned().collect();
         let wait = inner.last().and_then(|callee| self.wait_in(&callee.function));
@@ -67,20 +68,21 @@ impl Thread {
         Some(Actor { is_thread: true, frames, waits, is_in_runtime, spawned, ..Actor::default() })
     }
 
-    /// The lock of the standard library that has its futex. The writers of an `RwLock` sleep on its second word.
+    /// Returns the standard library lock that contains the awaited futex. The writers of an `RwLock` sleep on the
+    /// lock's second word.
     fn lock(&self) -> Option<Resource> {
         let offset = if self.is_in("write_contended") { 4 } else { 0 };
         Some(Resource::Memory(self.futex?.checked_sub(offset)?))
     }
 
-    /// The words in the frames of the library function that the user's code has called.
+    /// Returns the stack words in the frames of the library function that the user code called.
     pub(super) fn words_of_callee(&self) -> &[u64] {
         let caller = self.calls.iter().find(|call| call.users_line.is_some());
         let bytes = caller.map_or(0, |call| call.registers[0].saturating_sub(self.stack_pointer));
         &self.words[..self.words.len().min((bytes / 8) as usize)]
     }
 
-    /// What it waits for in the function that the user's code has called.
+    /// Infers the kind of wait from `callee`, the function that the user code called.
     fn wait_in(&self, callee: &str) -> Option<WaitKind> {
         let name = super::place::short_name(callee).to_lowercase().replace("blocking_", "");
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));

@@ -1,7 +1,8 @@
 //! Watches the connections of this process for requests that hang.
 //!
-//! hyper drops the handler of a request when its client gives up, which is before the test fails. So the nodes are looked at
-//! while a request from the test is unanswered. Only a failed test reads what was seen.
+//! hyper drops a request's handler when the client gives up, which happens before the test fails. This module therefore
+//! takes snapshots of the nodes while a request from the test is still unanswered. Only a failed test reads the
+//! snapshots.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -13,16 +14,17 @@ use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 use crate::util::{io_thread, setting, threads};
 
-/// The time between two readings of the connections, and the least time between two looks at the nodes.
+/// The interval between two readings of the connections. It is also the minimum interval between two snapshots of the
+/// nodes.
 const INTERVAL: Duration = Duration::from_millis(150);
 
-/// Lives as long as a test is watched.
+/// A weak reference to a test's snapshots, valid for as long as the test is watched.
 type Test = Weak<Mutex<Looks>>;
 
 struct Watched {
-    /// The tests that have nodes on this machine, each with the process ids of those.
+    /// The tests that have nodes on this machine, each with the process ids of those nodes.
     tests: Vec<(Test, Vec<u32>)>,
-    /// Whether the thread runs that serves all of them.
+    /// Whether the single thread that watches all tests is running.
     has_thread: bool,
 }
 
@@ -36,7 +38,7 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    /// `pids` returns the nodes that run on this machine.
+    /// Starts watching. `pids` returns the process ids of the test's nodes on this machine.
     pub(crate) fn start(pids: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
         let looks = Arc::new(Mutex::new(Looks::default()));
         let test = Arc::downgrade(&looks);
@@ -58,7 +60,7 @@ impl Drop for Watch {
     }
 }
 
-/// Tells the thread which nodes a test has now, and starts the thread if it is needed.
+/// Updates the watcher thread's list of nodes for a test, and starts that thread if necessary.
 fn announce(test: &Test, pids: Vec<u32>) {
     let mut watched = WATCHED.lock();
     match watched.tests.iter_mut().find(|(known, _)| known.ptr_eq(test)) {
@@ -66,7 +68,7 @@ fn announce(test: &Test, pids: Vec<u32>) {
         None if pids.is_empty() => return,
         None => watched.tests.push((test.clone(), pids)),
     }
-    // Without a thread there is no copy.
+    // If the thread cannot be started, no snapshots are taken.
     watched.has_thread = watched.has_thread || threads::spawn("peer-requests", watch_all).is_ok();
 }
 
@@ -82,7 +84,7 @@ fn watch_all() {
     }
 }
 
-/// Without a test, the thread must end.
+/// Returns the tests that are being watched. Returns `None` if there are none, and the watcher thread must then exit.
 fn watched_tests() -> Option<Vec<(Test, Vec<u32>)>> {
     let mut watched = WATCHED.lock();
     watched.tests.retain(|(test, _)| test.strong_count() > 0);
@@ -90,14 +92,14 @@ fn watched_tests() -> Option<Vec<(Test, Vec<u32>)>> {
     watched.has_thread.then(|| watched.tests.clone())
 }
 
-/// The connections of this process now, with those that it has closed lately, and the time of this reading.
+/// Reads the open and recently closed connections of this process. Also returns the time of the reading.
 pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
     let mut connections = CONNECTIONS.lock();
     let now = connections.update();
     (connections.all(), now)
 }
 
-/// The looks of the test that has most of these nodes.
+/// Returns the snapshots of the test that has the largest number of these nodes.
 fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
     let watched = WATCHED.lock();
     let shared = |known: &[u32]| known.iter().filter(|pid| pids.contains(pid)).count();
@@ -105,7 +107,8 @@ fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
     tests.max_by_key(|(_, known)| (shared(known), std::cmp::Reverse(known.len())))?.0.upgrade()
 }
 
-/// Since when the threads of these nodes have not begun a wait. Empty if no request has hung.
+/// Returns, for each thread of these nodes, since when it has begun no new wait. The result is empty if no request has
+/// hung.
 pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
     let mut unchanged = looks_at(pids).map(|looks| looks.lock().unchanged.clone()).unwrap_or_default();
     if !unchanged.is_empty() {
@@ -114,7 +117,8 @@ pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
     unchanged
 }
 
-/// These nodes while a request was unanswered, if that lasted until a moment before `failed_at`.
+/// Returns the state of these nodes during an unanswered request, if that request lasted until shortly before
+/// `failed_at`.
 pub(super) fn past(pids: &[u32], connections: &[Tracked], failed_at: Instant) -> Option<Past> {
     looks_at(pids)?.lock().past(connections, failed_at)
 }

@@ -1,4 +1,5 @@
-//! The compilation units in the debug information of one file. A report needs few of them, and parses only those.
+//! The compilation units in the debug information of one file. A report needs only a few units, so they are parsed on
+//! demand.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -12,14 +13,14 @@ pub(super) type Data = EndianSlice<'static, NativeEndian>;
 pub(super) type Unit = UnitRef<'static, Data>;
 type Parsed = OnceLock<Option<gimli::Unit<Data>>>;
 
-/// The alignment of functions. A smaller gap between two of them has no code.
+/// The alignment of functions. A gap between two functions that is smaller than this is only padding.
 const PADDING: u64 = 16;
 
 pub(super) struct Units {
     pub(super) dwarf: Dwarf<Data>,
-    /// In the order of their offsets.
+    /// The compilation units, sorted by offset.
     units: Vec<(UnitHeader<Data>, Parsed)>,
-    /// The addresses of code and data, with the offset of their unit.
+    /// The address ranges of code and data, each with the offset of its compilation unit.
     ranges: Vec<(Range<u64>, usize)>,
 }
 
@@ -63,7 +64,7 @@ impl Units {
 fn load(object: Elf) -> Dwarf<Data> {
     let read = |id: SectionId| section(object, id.name()).map(|(_, data)| data).unwrap_or_default();
     thread::scope(|scope| {
-        // The strings are half of what may have to be decompressed.
+        // Read the strings on a second thread, because they make up half of the data that may need decompressing.
         let strings = thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
         let Ok(dwarf) = Dwarf::load(|id| {
             let is_skipped = matches!(id, SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists);
@@ -75,7 +76,7 @@ fn load(object: Elf) -> Dwarf<Data> {
 }
 
 fn add(ranges: &mut Vec<(Range<u64>, usize)>, range: Range<u64>, unit: usize) {
-    // The linker gives these addresses to what it has removed.
+    // Skip the placeholder ranges that the linker assigns to code that it has discarded.
     if range.start <= 1 || range.end <= range.start {
         return;
     }

@@ -1,4 +1,4 @@
-//! Finds the frames of a sampled stack, and names them.
+//! Unwinds a sampled stack, and symbolizes its frames.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -13,10 +13,10 @@ use super::sample::{Sample, ThreadSample};
 use super::thread::{Call, Thread};
 use crate::diag::location::Location;
 
-/// The most frames of a stack that are named: a stack overflow has many more.
+/// The maximum number of frames that are symbolized per stack. An overflowed stack has many more.
 const FRAMES: usize = 200;
 
-/// Where tokio and this crate park the threads that have no work.
+/// The functions in which tokio and this crate park idle threads.
 const PARKED: &[&str] = &[
     "multi_thread::park::",
     "blocking::pool::Inner",
@@ -25,16 +25,16 @@ const PARKED: &[&str] = &[
     "peer_runtime::util::buffers::free_when_idle",
     "peer_runtime::os::linux::wakeups::Wakeups",
     "peer_runtime::protocol::link::",
-    // In servers of earlier releases.
+    // These paths occur in servers built with earlier releases of this crate.
     "peer_runtime::link::",
     "peer_runtime::node::halt",
 ];
 
-/// The crates on the stacks of such threads.
+/// The crates that appear on the stacks of parked threads.
 const LIBRARIES: [&str; 8] =
     ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::", "peer_runtime::"];
 
-/// The code of a file in a process: its addresses, where address 0 of the file would be, and the file.
+/// A module loaded in a process: the address range of its code, its load base, and the module itself.
 type Loaded = (Range<u64>, u64, &'static module::Module);
 
 /// An unwinder for the code of a process.
@@ -61,11 +61,12 @@ fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllo
     (unwinder, modules)
 }
 
-/// The return addresses of the first thread, innermost first, each with the stack pointer after that return.
+/// Returns the return addresses of the sample's first thread, innermost first, each with the stack pointer after that
+/// return.
 pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
     let Some(thread) = sample.threads.first() else { return Vec::new() };
     let frames = addresses(thread, &unwinder(sample).0, &mut CacheNative::<_>::new());
-    // The address of a caller is that of the last byte of its call.
+    // A caller's frame address is the last byte of its call instruction, so add 1 to get the return address.
     frames.into_iter().skip(1).map(|(address, [sp, _])| (address + 1, sp)).collect()
 }
 
@@ -117,7 +118,7 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
 /// Whether the symbols alone show that a thread runs none of the user's code. That saves reading debug information.
 fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
-    // An optimizer may inline the user's code into these.
+    // The optimizer may inline user code into these functions.
     let runs = ["tokio::runtime::task::", "peer_runtime::node::call", "core::ops::function"];
     let is_library = |call: &Call| {
         !call.function.contains("::")
@@ -126,7 +127,8 @@ fn is_parked(calls: &[Call]) -> bool {
     calls.iter().all(is_library) && calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, PARKED))
 }
 
-/// The addresses of the code that runs, innermost first, each with its stack pointer and its frame pointer.
+/// Unwinds a thread's stack. Returns the code address of each frame, innermost first, with its stack pointer and frame
+/// pointer.
 fn addresses<D: std::ops::Deref<Target = [u8]>>(
     thread: &ThreadSample,
     unwinder: &UnwinderNative<D, framehop::MayAllocateDuringUnwind>,

@@ -13,7 +13,7 @@ use crate::stacks::hang::{End, Party, WayOut};
 /// The port of the test's connection to the first node.
 const TEST: u16 = 999;
 
-/// An actor at this line.
+/// Creates an actor at the given source line.
 fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
     let frames = [StackFrame::at(format!("kv::f{line}"), &format!("src/kv.rs:{line}"), "")].into();
     Actor {
@@ -32,7 +32,7 @@ fn io(port: u16) -> Wait {
     Wait { kind: WaitKind::Io, resource: Some(socket(port)) }
 }
 
-/// Either end of the connection whose client has this port.
+/// Returns the resource for either end of the connection whose client uses this port.
 fn socket(port: u16) -> Resource {
     Resource::Socket(port.into())
 }
@@ -41,8 +41,8 @@ fn endpoint(local: u16, remote: u16) -> Endpoint {
     Endpoint::new(([127, 0, 0, 1], local).into(), ([127, 0, 0, 1], remote).into())
 }
 
-/// What these nodes show while the test waits for the first one. Each connection is the port of its client, the node that has
-/// that, and the node that it leads to. A node listens on the port with its position.
+/// Analyses these nodes while the test waits for a reply from the first one. Each connection is given as (client port,
+/// client node, server node). Each node listens on the port that equals its index.
 fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     let open = |endpoint, is_listener| Socket { endpoint, is_listener, is_hung_up: false, has_unread_data: false };
     let mut sockets = vec![Sockets::default(); nodes.len()];
@@ -92,7 +92,7 @@ fn a_cycle_of_locks_is_a_deadlock_unless_something_can_end_it() {
 #[test]
 fn a_cycle_leads_over_connections() {
     let first = [actor(1, &[io(101)], &[socket(TEST), Resource::Memory(7)]), actor(4, &[lock(7)], &[socket(103)])];
-    // Equal addresses in other nodes are other locks.
+    // The same address in another node is a different lock.
     let second = [actor(2, &[io(102)], &[socket(101)]), actor(8, &[], &[Resource::Memory(7)])];
     let hang =
         found(&[&first, &second, &[actor(3, &[io(103)], &[socket(102)])]], &[(101, 0, 1), (102, 1, 2), (103, 2, 0)]);
@@ -149,7 +149,7 @@ fn a_semaphore_without_a_holder_says_so() {
 fn a_request_that_the_test_has_given_up_comes_first() {
     let failed_at = Instant::now() + Duration::from_secs(9);
     let (read_at, ids) = (failed_at + Duration::from_millis(300), [NodeId::named("0")]);
-    // The port of each, its age at the failure in milliseconds, and when it was last seen.
+    // For each request: its port, its age at the failure in milliseconds, and when it was last seen.
     let requests = [(1, 5000, read_at), (2, 3000, failed_at), (3, 900, read_at), (4, 100, read_at)];
     let (mut sockets, mut actors, mut connections) = (Sockets::default(), Vec::new(), Vec::new());
     let open = |endpoint, is_listener| Socket { endpoint, is_listener, is_hung_up: false, has_unread_data: false };

@@ -1,4 +1,4 @@
-//! The frame of an async function that waits: its name, and the line of its `await`.
+//! Builds the stack frame of a suspended async function: its name, and the line of its current `await`.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -9,12 +9,12 @@ use crate::diag::foreign::source_code;
 use crate::diag::location::Location;
 use crate::diag::stack_frame::{StackFrame, is_users_file};
 
-/// The states before those of the `await`s: not started, returned, panicked.
+/// The index of the first `await` state of a future. The three earlier states are: not started, returned, and panicked.
 pub(super) const FIRST_AWAIT: usize = 3;
 
-/// The path of the async function that returns this future, or else that of the type.
+/// Returns the path of the async function that creates this future, or the type's path for any other future.
 pub(super) fn function(types: &mut Types, future: &Type) -> String {
-    // The debug information has `{impl#3}` in place of the type, which `self` has.
+    // The debug information names a method's type only as `{impl#3}`, so get the type from the `self` argument.
     let arguments = future.members.first().filter(|_| future.is_async()).map(|start| types.get(start.of));
     let owner = arguments.and_then(|it| it.member("self")).map(|it| types.get(it.of).name);
     let owner = owner.and_then(type_of_method);
@@ -25,14 +25,15 @@ pub(super) fn function(types: &mut Types, future: &Type) -> String {
     future.path.split("::").filter_map(part).collect::<Vec<_>>().join("::")
 }
 
-/// The type that a method belongs to, without its path, from the type of its `self`.
+/// Returns the name of the type that a method belongs to, without its path, given the type of its `self` argument.
 fn type_of_method(receiver: &str) -> Option<&str> {
     let mut names =
         receiver.split('<').filter_map(|part| part.split([',', '>']).next()?.rsplit([':', '&', ' ']).next());
     names.find(|name| !["Arc", "Rc", "Box", "Pin"].contains(name))
 }
 
-/// The frame of a future in one of its states. If the `await` is in a library's macro, also the name of that macro.
+/// Returns the frame of a future in the given state. If the `await` is inside a library macro, also returns the macro's
+/// name.
 pub(super) fn frame(
     types: &mut Types,
     future: &Type,
@@ -44,7 +45,8 @@ pub(super) fn frame(
     if is_users_file(file, root) || !is_users_file(own, root) {
         return Some((StackFrame::at(function, &format!("{file}:{line}"), root), None));
     }
-    // `select!` and `join!` are in files with their names. The source shows where the function uses them.
+    // `select!` and `join!` are defined in files named after them. Search the function's source for the line that uses
+    // the macro.
     let name = format!("{}!", Path::new(file).file_stem()?.to_str()?.trim_end_matches("_mod"));
     let earlier = (FIRST_AWAIT..state).filter_map(declared).filter(|(other, _)| other == file).count();
     let (source, body) = (fs::read_to_string(own).unwrap_or_default(), *start..=declared(1)?.1);
@@ -54,7 +56,8 @@ pub(super) fn frame(
     Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
 }
 
-/// The source code of a function of the user, up to where it waits. A future keeps the bytes of variables that are gone.
+/// The source code of a user function, up to its current `await`. It is needed because a future keeps the bytes of
+/// dropped and moved variables.
 pub(super) struct Code {
     source: String,
     lines: RangeInclusive<u64>,

@@ -39,13 +39,14 @@ impl Entry {
         }
     }
 
-    /// The operation of an expression that has only one.
+    /// Returns the operation of a DWARF expression attribute, if the expression consists of exactly one operation.
     pub(super) fn operation(&self, name: DwAt) -> Option<Operation<Data>> {
         let mut operations = self.entry.attr(name)?.exprloc_value()?.operations(self.unit.encoding());
         operations.next().ok()?.filter(|_| matches!(operations.next(), Ok(None)))
     }
 
-    /// The operations of its location, if that is the same in all of its scope.
+    /// Returns the operations of the entry's location expression, if one expression applies throughout the entry's
+    /// scope.
     pub(super) fn location(&self) -> Option<Vec<Operation<Data>>> {
         let mut operations = self.entry.attr(gimli::DW_AT_location)?.exprloc_value()?.operations(self.unit.encoding());
         std::iter::from_fn(|| operations.next().transpose()).collect::<Result<_, _>>().ok()
@@ -67,7 +68,7 @@ impl Entry {
         std::iter::from_fn(|| ranges.next().ok()?).any(|range| (range.begin..range.end).contains(&address))
     }
 
-    /// The file and the line of its declaration.
+    /// Returns the file and line at which the entry is declared.
     pub(super) fn declared(&self) -> Option<(String, u64)> {
         let header = self.unit.line_program.as_ref()?.header();
         let file = header.file(self.number(gimli::DW_AT_decl_file)?)?;
@@ -77,7 +78,7 @@ impl Entry {
         Some((path.to_str()?.to_owned(), self.number(gimli::DW_AT_decl_line)?))
     }
 
-    /// The entries with these tags below it, down to `depth`.
+    /// Returns the entry's descendants that have one of these tags, at most `depth` levels down.
     pub(super) fn below(&self, depth: isize, tags: &[DwTag]) -> Vec<Self> {
         let mut found = Vec::new();
         let Ok(mut raw) = self.unit.entries_raw(Some(self.entry.offset())) else { return found };
@@ -99,10 +100,10 @@ impl Entry {
     }
 }
 
-/// What only a pass over a whole unit finds.
+/// Lookup tables that can only be built by a pass over a whole compilation unit.
 #[derive(Default)]
 struct Index {
-    /// Each namespace, and the end of its entries.
+    /// The start and end offsets of each namespace's entries.
     namespaces: Vec<(Id, Id)>,
     /// Functions and static variables, with their addresses.
     defined: Vec<(u64, Id)>,
@@ -111,7 +112,7 @@ struct Index {
 impl Index {
     fn of(unit: Unit) -> gimli::Result<Self> {
         let (mut index, mut raw, start) = (Self::default(), unit.entries_raw(None)?, unit.header.offset().0);
-        // For each entry around the current one, its position among the namespaces.
+        // For each ancestor of the current entry: its index in `namespaces`, or `None` if it is not a namespace.
         let mut open: Vec<Option<usize>> = Vec::new();
         while !raw.is_empty() {
             let id = start + raw.next_offset().0;
@@ -171,12 +172,13 @@ impl Entries {
         self.get(id)
     }
 
-    /// The entry that has the name and the type of this one, which differs if the function is also inlined.
+    /// Returns the entry's abstract origin, or else the entry itself. If a function is also inlined, its names and
+    /// types are in the abstract origin.
     pub(super) fn origin(&self, entry: Entry) -> Entry {
         entry.reference(gimli::DW_AT_abstract_origin).and_then(|id| self.get(id)).unwrap_or(entry)
     }
 
-    /// The namespaces around an entry: `tokio::sync::`.
+    /// Returns the path of the namespaces that enclose an entry, such as `tokio::sync::`.
     pub(super) fn namespace(&mut self, id: Id) -> String {
         let Some(unit) = self.units.at_offset(id) else { return String::new() };
         let (mut rest, mut around) = (&self.index(unit).namespaces[..], Vec::new());

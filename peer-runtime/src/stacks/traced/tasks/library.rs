@@ -1,5 +1,5 @@
-//! All that is assumed about the private types of tokio and other libraries: their names and those of their fields.
-//! Offsets come from the debug information.
+//! All assumptions about the private types of tokio and other libraries: their type names and field names. Offsets come
+//! from the debug information.
 
 use addr2line::gimli;
 
@@ -7,19 +7,19 @@ use super::entries::Id;
 use super::types::{Type, Types};
 use crate::stacks::traced::actor::WaitKind;
 
-/// The mangled path of the function in the vtable of each task.
+/// The mangled path of the `poll` function in each task's vtable.
 pub(super) const POLL: &str = "7runtime4task3raw4poll";
 
 pub(super) const YIELD: &str = "tokio::task::yield_now";
 
-/// Bits of a task's state. Debug information has no constants.
+/// The flag bits in a task's state word. They are hard-coded because the debug information contains no constants.
 pub(super) const RUNNING: u64 = 1;
 pub(super) const COMPLETE: u64 = 2;
 pub(super) const NOTIFIED: u64 = 4;
 
 /// Tokio's locks and bounded channels are built on this type.
 const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
-/// Both ends of a `oneshot` channel point to this.
+/// Both ends of a `oneshot` channel point to a value of this type.
 const ONESHOT: &str = "alloc::sync::ArcInner";
 const HEADER: &str = "tokio::runtime::task::core::Header";
 const RECEIVER: &str = "tokio::sync::mpsc::chan::Rx";
@@ -27,16 +27,17 @@ const CHANNEL: &str = "tokio::sync::mpsc::chan::Chan";
 const SOCKET: &str = "tokio::net::tcp::stream::TcpStream";
 const SOCKETS: [&str; 4] =
     [SOCKET, "tokio::net::tcp::listener::TcpListener", "std::net::tcp::TcpStream", "std::net::tcp::TcpListener"];
-/// What the streams of an HTTP/2 connection share.
+/// The type of the state shared by all streams of an HTTP/2 connection.
 const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
 
-/// The future of a remote function lies in this value, and its task is an async block in this function.
+/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function whose async block
+/// is the task that runs it.
 const ASYNC_CALL: &str = "peer_runtime::node::async_call::AsyncCall";
 pub(super) const START_CALL: &str = "peer_runtime::node::call::start::";
 
-/// The locks whose waiting threads sleep on a futex of their own.
+/// The lock types whose waiting threads sleep on a per-thread futex instead of a futex in the lock.
 pub(in crate::stacks::traced) const PARKING_LOCKS: [&str; 2] = ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
-/// The channels for threads in which a sender can wait.
+/// The synchronous channel types on which a sender can block.
 pub(in crate::stacks::traced) const BOUNDED_CHANNELS: [&str; 4] = [
     "std::sync::mpmc::array::Channel",
     "std::sync::mpmc::zero::Channel",
@@ -44,17 +45,18 @@ pub(in crate::stacks::traced) const BOUNDED_CHANNELS: [&str; 4] = [
     "crossbeam_channel::flavors::zero::Channel",
 ];
 
-/// Where the parts of a task are.
+/// The offsets of the fields of a tokio task.
 #[derive(Clone, Copy)]
 pub(super) struct TaskLayout {
     pub(super) alignment: u64,
     pub(super) state: u64,
     pub(super) vtable: u64,
-    /// The id of the runtime. It is zero in the copies that `spawn` leaves on a stack, and for `spawn_blocking`.
+    /// The offset of the owning runtime's id. The id is zero in the copies that `spawn` leaves on a stack, and in
+    /// `spawn_blocking` tasks.
     pub(super) owner: u64,
     /// The offset of `poll` in the vtable.
     pub(super) poll: u64,
-    /// The enum that has the future while the task lives.
+    /// The offset and type of the enum that stores the future while the task is alive.
     pub(super) stage: (u64, Id),
 }
 
@@ -85,36 +87,40 @@ impl TaskLayout {
     }
 }
 
-/// Leads from a value to an address: the pointer at one offset, plus another offset.
+/// Describes how to get from a value to an address: read the pointer at the first offset, then add the second offset.
 #[derive(Clone, Copy)]
 pub(super) struct Route(pub(super) u64, pub(super) u64);
 
-/// What a value says about the task that has it.
+/// What a library value reveals about the task that contains it.
 #[derive(Clone, Copy)]
 pub(super) enum Meaning {
     /// The task waits, perhaps for something that another task holds.
     Wait(WaitKind, Option<Route>),
-    /// The task waits for a `JoinSet`. The routes lead, one after the other, to a task in it.
+    /// The task waits for a `JoinSet`. Following the routes in sequence leads to one task in the set.
     Children([Route; 3]),
-    /// A guard, a permit, or the sender of a reply.
+    /// The task holds a lock guard, a semaphore permit, or the sender for a reply.
     Hold(Route),
-    /// The receiver of a channel: its capacity if it has one, and its counts of messages and senders.
+    /// The task holds a channel receiver. The routes lead to the channel's capacity semaphore, if it is bounded, and to
+    /// its message and sender counts.
     Receiver { capacity: Option<Route>, sent: Route, received: Route, senders: Route },
     /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for it.
     Socket { descriptor: u64, is_awaited: bool },
-    /// A request of HTTP/2: its connection, and the offset of its stream id.
+    /// The task holds an HTTP/2 request: the route to its connection's shared state, and the offset of its stream id.
     Stream { multiplexer: Route, id: u64 },
-    /// The streams of an HTTP/2 connection.
+    /// The task holds the state shared by all streams of an HTTP/2 connection.
     Multiplexer(Route),
 }
 
-/// Where a channel of tokio has its messages: in a list of blocks, each with the slots for a range of positions.
+/// The layout of a tokio channel's message queue: a linked list of blocks, each with the slots for a range of
+/// positions.
 #[derive(Clone, Copy)]
 pub(super) struct Queue {
-    /// From the receiver, to the pointer to its block and to the position of its next message.
+    /// The routes from the receiver to its current block pointer (`head`), and to the position of its next message
+    /// (`position`).
     pub(super) head: Route,
     pub(super) position: Route,
-    /// The offsets in a block: its first position, the next block, a bit for each filled slot, and the slots.
+    /// The offsets of a block's fields: its first position, the pointer to the next block, the bitmap of filled slots,
+    /// and the slots.
     pub(super) start: u64,
     pub(super) next: u64,
     pub(super) filled: u64,
@@ -124,7 +130,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// `None` if the value is no receiver, or if its messages are empty.
+    /// Returns the queue layout, or `None` if the type is not a receiver or its messages are zero-sized.
     pub(super) fn of(types: &mut Types, receiver: &'static Type) -> Option<Self> {
         let (pointer, channel) = types.behind(Some(receiver).filter(|it| it.path == RECEIVER)?, CHANNEL)?;
         let [head, position] = ["head", "index"].map(|it| types.field(channel, &["rx_fields", it]));
@@ -149,11 +155,12 @@ impl Queue {
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
     let (pointer, part) = types.behind(of, path)?;
     let (offset, field) = types.field(part, fields)?;
-    // For an `Option` of pointers, the pointer that is null in `None`.
+    // If the field is an `Option` of pointers, use the pointer that serves as its discriminant, which is null for
+    // `None`.
     Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
 }
 
-/// The meaning of a value that a task awaits.
+/// Returns what it means for a task to await a value of this type.
 pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let (kind, resource) = match of.path.as_str() {
         "tokio::sync::batch_semaphore::Acquire" => {
@@ -180,7 +187,7 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     Some(Meaning::Wait(kind, resource.and_then(|path| route(types, of, path, &[]))))
 }
 
-/// What an async function of tokio waits for.
+/// Returns the kind of wait that the tokio async function at `path` performs.
 pub(super) fn of_function(path: &str) -> Option<WaitKind> {
     let mut parts = path.strip_prefix("tokio::")?.split("::");
     match (parts.next()?, parts.next()?) {
@@ -195,13 +202,14 @@ pub(super) fn of_function(path: &str) -> Option<WaitKind> {
     }
 }
 
-/// The meaning of a value that a task owns.
+/// Returns what it means for a task to own a value of this type.
 pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
     let held = match of.path.as_str() {
         path if is_guard && path.starts_with("tokio::sync::") => SEMAPHORE,
         path if is_guard && path.starts_with("std::sync::") => {
-            // The first pointer of a read guard leads to the data, which may contain another lock.
+            // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected data, which may
+            // contain another lock.
             let lock = of.member("inner_lock").map(|lock| Route(lock.offset, 0));
             return lock.or_else(|| route(types, of, "std::sys::", &[])).map(Meaning::Hold);
         }
@@ -235,13 +243,15 @@ fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
     types.find((0, socket), &|it| it.name == "OwnedFd").map(|(offset, _)| offset)
 }
 
-/// Whether the usual methods of a type leave its value in place. Those of any other type may end what it holds.
+/// Returns whether a value of this type normally survives its method calls. For other types, a method call may consume
+/// the value and release what it holds.
 pub(super) fn survives_calls(of: &Type) -> bool {
     let libraries = ["std::sync::", "tokio::sync::", "lock_api::", "crossbeam_channel::", "dashmap::"];
     of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
 }
 
-/// Whether a value carries requests over a connection: it has a socket or a stream, and a handler or the sender of a reply.
+/// Returns whether this type is a "carrier", which carries requests over a connection. A carrier contains a socket or a
+/// stream, and a handler or the sender for a reply.
 pub(super) fn is_carrier(of: &Type) -> bool {
     [
         "hyper::proto::h1::dispatch::Dispatcher",
@@ -252,22 +262,22 @@ pub(super) fn is_carrier(of: &Type) -> bool {
     .contains(&of.path.as_str())
 }
 
-/// Whether an object of this trait may contain a future or a socket.
+/// Returns whether a trait object with this trait name may contain a future or a socket.
 pub(super) fn is_polled(name: &str) -> bool {
     ["::Future", "::Stream", "::Body", "::Io", "::AsyncConnWithInfo", "::AsyncRead", "::AsyncWrite"]
         .iter()
         .any(|end| name.ends_with(end))
 }
 
-/// Whether the futures in a value are request handlers.
+/// Returns whether the futures inside a value of this type are request handlers.
 pub(super) fn has_handlers(of: &Type) -> bool {
     ["hyper::proto::h1::dispatch::Server", "hyper::proto::h2::server::H2Stream"].contains(&of.path.as_str())
 }
 
-/// Whether the target of a pointer belongs to the task that has the pointer.
+/// Returns whether to follow this pointer, because its target belongs to the task that holds the pointer.
 pub(super) fn is_followed(pointer: &Type) -> bool {
     let unique = ["alloc::boxed::Box<", "&mut ", "*mut futures_util::stream::futures_unordered::task::Task<"];
-    // The halves of a connection share it.
+    // Follow shared pointers to sockets too, because the read and write halves of a connection share the socket.
     let shared = pointer.name.trim_start_matches('&').trim_start_matches("*const alloc::sync::ArcInner<");
     let is_socket = SOCKETS.iter().any(|socket| shared.starts_with(socket));
     unique.iter().any(|start| pointer.name.starts_with(start))
@@ -276,7 +286,7 @@ pub(super) fn is_followed(pointer: &Type) -> bool {
         || shared.starts_with("tokio::io::split::Inner<")
 }
 
-/// Whether a field says nothing about what its future waits for.
+/// Returns whether a field is irrelevant to what its future waits for.
 pub(super) fn is_skipped(of: &Type, field: &str) -> bool {
     matches!(
         (of.path.as_str(), field),

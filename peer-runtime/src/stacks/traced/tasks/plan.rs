@@ -1,4 +1,5 @@
-//! Reduces a type to the few offsets that matter, once for all tasks of that type.
+//! Reduces a type to a plan: the few offsets that need to be read. A plan is computed once, and reused for all tasks of
+//! that type.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -12,23 +13,23 @@ use super::types::{Type, Types};
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::WaitKind;
 
-/// How deep structs are nested at most.
+/// The maximum nesting depth of structs that is examined.
 const DEPTH: u32 = 64;
 
-/// How a task has a value.
+/// The relation between a task and a value inside it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Role {
     Awaited,
     Owned,
-    /// Like `Owned`, but other code may have the value by now.
+    /// Like `Owned`, but the value may since have been moved elsewhere.
     Moved,
-    /// The fields of a carrier.
+    /// The fields of a carrier (a library value that carries requests over a connection).
     Carried,
-    /// An async function in this state.
+    /// The future of an async function, suspended in the state with this index.
     Suspended(usize),
 }
 
-/// How to read a value. The steps are found when the first such value is read.
+/// The steps for reading a value of one type. They are computed when the first such value is read.
 pub(super) struct Plan {
     of: Id,
     role: Role,
@@ -36,7 +37,7 @@ pub(super) struct Plan {
 }
 
 pub(super) enum Step {
-    /// A value of a library, with its name.
+    /// A value of a known library type, with the type's name.
     Known(Meaning, &'static str),
     /// The offset and the size of the discriminant, and the variant for each value.
     Enum((u64, u64), Vec<(Option<u64>, Option<&'static Plan>)>),
@@ -52,13 +53,14 @@ pub(super) enum Step {
         stride: u64,
         element: &'static Plan,
     },
-    /// The later steps of the plan are in a function of the user, which awaits what has this name.
+    /// The remaining steps of the plan are inside this user function. The string names the future that the function
+    /// awaits.
     Function(StackFrame, &'static str),
-    /// The later steps of the plan are in a function of tokio, which has this name.
+    /// The remaining steps of the plan are inside the named tokio function, which performs this kind of wait.
     Purpose(WaitKind, &'static str),
-    /// The later steps of the plan are in a request handler.
+    /// The remaining steps of the plan are inside a request handler.
     Handler,
-    /// A value of a library that carries requests over a connection.
+    /// A library value that carries requests over a connection.
     Carrier(&'static Plan),
     /// The receiver of a channel, and the plan for a message.
     Messages(Queue, &'static Plan),
@@ -80,12 +82,12 @@ impl Plans {
         self.known.entry((of, role)).or_insert_with(|| Box::leak(Box::new(Plan { of, role, steps: OnceLock::new() })))
     }
 
-    /// Whether it is the plan of a task that runs a remote function.
+    /// Returns whether `task` is the plan of a task that runs a remote function.
     pub(super) fn is_call(&mut self, task: &Plan) -> bool {
         self.types.get(task.of).name.contains(library::START_CALL)
     }
 
-    /// The plan for the trait objects with a vtable, which is at this address of the file.
+    /// Returns the plan for the trait objects whose vtable is at this file address.
     pub(super) fn of_object(&mut self, vtable: u64) -> Option<&'static Plan> {
         if let Some(known) = self.objects.get(&vtable) {
             return *known;
@@ -111,7 +113,7 @@ impl Plans {
 
     fn add_state(&mut self, future: &Type, state: usize, steps: &mut Vec<(u64, Step)>) {
         let locals = self.types.get(future.members[state].of);
-        // In `a(b().await).await`, the last one is the outer future.
+        // `a(b().await).await` has two `__awaitee` variables. The last one is the outer future.
         let awaited = locals.members.iter().rfind(|local| local.name == "__awaitee");
         let awaited = awaited.map(|local| (local.offset, self.types.get(local.of)));
         if let Some(kind) = library::of_function(&future.path) {
@@ -129,7 +131,8 @@ impl Plans {
                 if !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name)) {
                     continue;
                 }
-                // An async function first moves its arguments into other variables.
+                // An async function starts by moving its arguments into other variables, so the original argument slots
+                // are stale.
                 let is_argument =
                     future.name.starts_with("{async_fn") && captured.iter().any(|it| it.offset == local.offset);
                 let is_kept = !is_argument && code.as_ref().is_some_and(|code| !code.moves(local.name));
@@ -192,7 +195,7 @@ impl Plans {
             let name = target.name.split(['<', '+']).next()?.trim_end();
             return library::is_polled(name).then_some(Step::Object { pointer: first.offset, vtable: second.offset });
         }
-        // `join_all` has its futures in a slice of enums.
+        // `join_all` stores its futures in a slice of enums.
         let element = target.tag.map(|_| self.of(target.id, role))?;
         Some(Step::Slice { pointer: first.offset, length: second.offset, stride: target.size, element })
     }

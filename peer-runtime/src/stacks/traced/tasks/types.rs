@@ -12,13 +12,13 @@ const DEPTH: u32 = 14;
 #[derive(Default)]
 pub(super) struct Type {
     pub(super) id: Id,
-    /// With its generic arguments. That of a pointer has the path of its target.
+    /// The type name, with generic arguments. A pointer's name includes the pointee's path.
     pub(super) name: &'static str,
-    /// Without generic arguments: `tokio::sync::mutex::Mutex`.
+    /// The full path without generic arguments, such as `tokio::sync::mutex::Mutex`.
     pub(super) path: String,
     pub(super) size: u64,
     pub(super) alignment: u64,
-    /// What a pointer points to.
+    /// The pointee type, if this type is a pointer.
     pub(super) target: Option<Id>,
     /// The fields of a struct, or the variants of an enum.
     pub(super) members: Vec<Member>,
@@ -30,7 +30,8 @@ pub(super) struct Member {
     pub(super) name: &'static str,
     pub(super) offset: u64,
     pub(super) of: Id,
-    /// The discriminant of a variant. One variant may have all values that no other has.
+    /// The discriminant, if this member is an enum variant. One variant may have none, and then matches all remaining
+    /// values.
     pub(super) value: Option<u64>,
     /// For a state of an async function, the file and the line of its `await`.
     pub(super) declared: Option<(String, u64)>,
@@ -47,10 +48,10 @@ impl Type {
     }
 }
 
-/// An offset in a value, and the type there.
+/// A part of a value: its offset and its type.
 pub(super) type Part = (u64, &'static Type);
 
-/// The types of one file. Like the file, they stay until this process ends.
+/// The types of one file. Like the file, they stay in memory until this process exits.
 pub(super) struct Types {
     pub(super) entries: Entries,
     known: HashMap<Id, &'static Type>,
@@ -61,7 +62,7 @@ impl Types {
         Self { entries, known: HashMap::new() }
     }
 
-    /// A type that cannot be read is empty.
+    /// Returns the type with this id, or an empty type if it cannot be read.
     pub(super) fn get(&mut self, id: Id) -> &'static Type {
         if let Some(known) = self.known.get(&id) {
             return known;
@@ -109,12 +110,13 @@ impl Types {
         })
     }
 
-    /// The first part of a value whose type is `wanted`.
+    /// Returns the first part of a value whose type satisfies `wanted`.
     pub(super) fn find(&mut self, from: Part, wanted: &dyn Fn(&Type) -> bool) -> Option<Part> {
         self.search(from, DEPTH, &mut |_, part| wanted(part.1).then_some(part))
     }
 
-    /// The offset of the first pointer whose target contains a type with this path, and that part of the target.
+    /// Finds the first pointer in `of` whose pointee contains a type with this path. Returns the pointer's offset, and
+    /// the matching part of the pointee.
     pub(super) fn behind(&mut self, of: &'static Type, path: &str) -> Option<(u64, Part)> {
         self.search((0, of), DEPTH, &mut |types, (offset, pointer)| {
             let target = types.get(pointer.target?);

@@ -1,4 +1,4 @@
-//! Reads the local variables of a thread that waits. Optimized code has few at a fixed address.
+//! Reads the local variables of a waiting thread. In optimized code, few variables have a fixed address.
 
 use std::fs;
 
@@ -8,28 +8,30 @@ use super::entries::{Entries, Entry, Id};
 use crate::diag::foreign::source_code::{self, Use};
 use crate::stacks::traced::thread::Call;
 
-/// The numbers that DWARF has for the stack pointer and the frame pointer.
+/// The DWARF register numbers of the stack pointer and the frame pointer.
 const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
 
 /// A variable that is in scope where a function waits, and that the function has not dropped or moved.
 pub(super) struct Variable {
     pub(super) of: Id,
-    /// Whether a method of it was called, such as a `commit` that takes `self`.
+    /// Whether a method was called on the variable. Such a call may have consumed it, like a `commit` that takes
+    /// `self`.
     pub(super) was_called: bool,
-    /// The register that its address is based on, as a position in [`Call::registers`].
+    /// The base register of the variable's address, as an index into [`Call::registers`].
     register: usize,
-    /// The offset from that register. Each further offset applies to the pointer that the ones before lead to.
+    /// The first offset is added to the base register. For each further offset, the address so far is dereferenced and
+    /// the offset is added.
     offsets: Vec<i64>,
 }
 
 impl Variable {
-    /// The variables of a call in a process whose executable begins at `base`.
+    /// Returns the live variables of a call. `base` is the load base of the executable in the process.
     pub(super) fn all(entries: &mut Entries, call: &Call, base: u64) -> Option<Vec<Self>> {
         let (function, line) = (entries.at_address(call.start.checked_sub(base)?)?, call.users_line?);
         let frame = frame_register(&function)?;
         let in_scope = function.in_scope(call.address.checked_sub(base)?);
         let (file, first_line) = entries.origin(function).declared().or_else(|| in_scope.first()?.declared())?;
-        // The debug information does not say that a variable was moved.
+        // Read the source, because the debug information does not record whether a variable was moved.
         let source = fs::read_to_string(file).ok()?;
         let variable = |entry: &Entry| {
             let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
@@ -60,7 +62,7 @@ impl Variable {
         Some(Self { of: entry.reference(gimli::DW_AT_type)?, was_called: false, register, offsets })
     }
 
-    /// `word` reads a pointer.
+    /// Computes the variable's address in `call`. `word` reads the pointer at a given address.
     pub(super) fn address(&self, call: &Call, mut word: impl FnMut(u64) -> Option<u64>) -> Option<u64> {
         let (first, rest) = self.offsets.split_first()?;
         let start = call.registers[self.register].wrapping_add_signed(*first);
@@ -68,7 +70,7 @@ impl Variable {
     }
 }
 
-/// The register from which the variables of a function are counted, as a position in [`Call::registers`].
+/// Returns a function's frame base register, as an index into [`Call::registers`].
 pub(super) fn frame_register(function: &Entry) -> Option<usize> {
     let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
     REGISTERS.iter().position(|number| *number == register.0)

@@ -1,4 +1,4 @@
-//! Reads one future from memory. The process runs meanwhile, so any value may be garbage.
+//! Reads one future from the memory of a process. The process keeps running, so any value may be garbage.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,18 +9,19 @@ use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
 use crate::stacks::traced::memory::Reader;
 
-/// The most values that are read of one task, the deepest nesting, and the most futures of one slice.
+/// Limits on reading one task: the number of values, the nesting depth, and the number of futures per slice.
 const VALUES: u32 = 4000;
 const DEPTH: u32 = 200;
 const ELEMENTS: u64 = 64;
-/// The most blocks of messages that are read of one channel, and the most values in them.
+/// Limits on reading one channel: the number of message blocks, and the number of values in them.
 const BLOCKS: usize = 8;
 const QUEUED_VALUES: u32 = 1000;
 
-/// The frames that tasks share, by the addresses of their parts.
+/// Interned frame lists, which identical tasks share. The key consists of the addresses of the callee name and the
+/// frames.
 pub(super) type Interned = BTreeMap<Vec<usize>, Arc<[StackFrame]>>;
 
-/// What the futures around a value say about it.
+/// Context that a value inherits from the futures that enclose it.
 #[derive(Clone, Copy, Default)]
 struct Around {
     depth: u32,
@@ -32,11 +33,12 @@ pub(super) struct Walk<'a> {
     plans: &'a mut Plans,
     interned: &'a mut Interned,
     memory: Reader<'a>,
-    /// Where address 0 of the executable is.
+    /// The load base of the executable.
     base: u64,
     left: u32,
     followed: Vec<(u64, *const Plan)>,
-    /// The user's functions around the current value, outermost first, and what they hold and await.
+    /// The user functions that enclose the current value, outermost first. `holds` and `waits` list what these
+    /// functions hold and await.
     frames: Vec<&'static StackFrame>,
     holds: Vec<Holding>,
     waits: Vec<(Wait, &'static str)>,
@@ -49,13 +51,13 @@ impl<'a> Walk<'a> {
         Self { plans, interned, memory, base, left: VALUES, followed, frames, holds, waits, found }
     }
 
-    /// Returns each innermost function of the user in a future. `select!` and `join!` may have several.
+    /// Returns an actor for each innermost user function in a future. With `select!` or `join!`, there may be several.
     pub(super) fn branches(mut self, plan: &'static Plan, address: u64) -> Vec<Actor> {
         self.value(plan, address, Around::default());
         self.found
     }
 
-    /// Returns what a variable of a thread holds.
+    /// Returns the resources that one local variable of a thread holds.
     pub(super) fn holdings(mut self, plan: &'static Plan, address: u64) -> Vec<Holding> {
         self.value(plan, address, Around::default());
         self.holds
@@ -73,7 +75,7 @@ impl<'a> Walk<'a> {
         }
         if let [(_, Step::Function(_, callee)), ..] = steps {
             let mut waits = self.waits.split_off(waits);
-            // Beside another wait, a timer is its time-out.
+            // A timer that is awaited together with something else is a timeout for that other wait.
             let is_timer = |(wait, _): &(Wait, &str)| wait.kind == WaitKind::Timer;
             let has_timeout = waits.iter().any(is_timer);
             if !waits.iter().all(is_timer) {
@@ -89,7 +91,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns `None` where memory cannot be read.
+    /// Executes one step of a plan. Returns `None` if memory cannot be read.
     fn step(&mut self, step: &'static Step, at: u64, around: &mut Around) -> Option<()> {
         match step {
             Step::Function(frame, _) => self.frames.push(frame),
@@ -97,7 +99,7 @@ impl<'a> Walk<'a> {
             Step::Handler => around.is_handler = true,
             Step::Carrier(plan) => self.carrier(plan, at, *around),
             Step::Messages(queue, plan) => {
-                // A long queue must not use up the budget of its task.
+                // Give the queue a separate budget, so that a long queue cannot use up the task's budget.
                 let (holds, left) = (self.holds.len(), self.left);
                 self.left = QUEUED_VALUES.min(left / 4);
                 let budget = self.left;
@@ -131,8 +133,8 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    /// Gives the connection of a carrier to its handlers. Without one, the carrier is an actor: it links those who wait for
-    /// its replies to the other end of the connection.
+    /// Reads a carrier, and attributes its connection to its request handlers. If it has no handlers, the carrier
+    /// itself becomes an actor, which links the tasks that wait for its replies to the other end of the connection.
     fn carrier(&mut self, plan: &'static Plan, address: u64, around: Around) {
         let (holds, waits, found) = (self.holds.len(), self.waits.len(), self.found.len());
         self.value(plan, address, around);
@@ -184,7 +186,7 @@ impl<'a> Walk<'a> {
             }
             Meaning::Children(routes) => {
                 let resource = routes.into_iter().try_fold(at, |at, route| self.address(at, route));
-                // An accept loop may also wait for its empty set.
+                // Record no wait if the set is empty, since an accept loop may also wait on an empty `JoinSet`.
                 self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(Resource::Memory(resource?)) }, name));
             }
             Meaning::Hold(route) => {
@@ -195,7 +197,7 @@ impl<'a> Walk<'a> {
                 let capacity = capacity.and_then(|route| self.address(at, route));
                 self.holds.extend(capacity.map(Resource::Memory).map(Holding::Sure));
                 let [sent, received, senders] = [sent, received, senders].map(|route| self.word(at, route));
-                // The end of the last sender counts as a message.
+                // Dropping the last sender advances the sent count by one, although it adds no message.
                 if sent?.saturating_sub(received?) > u64::from(senders? == 0) {
                     self.holds.push(Holding::UnreadMessages { received: received? });
                 }
@@ -228,7 +230,7 @@ impl<'a> Walk<'a> {
     }
 
     fn add_branch(&mut self, callee: &'static str, waits: &[(Wait, &'static str)], is_handler: bool) {
-        // The lock says more than a `Timeout` around it.
+        // Name the awaited lock rather than a `Timeout` that wraps it, because the lock is more informative.
         let callee = match waits {
             [(wait, name)] if wait.kind.is_contention() || callee.ends_with("::Timeout") => name,
             _ => callee,
