@@ -88,7 +88,7 @@ pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
     let caller = Caller::new(notification.tid);
     caller.with_access(|| decode(&caller, call, notification.args)).map_err(|error| match error.kind() {
         io::ErrorKind::PermissionDenied => io::Error::other(
-            "access to the process's open files or memory is denied; the process may have cleared `PR_SET_DUMPABLE`, or \
+            "access to the process's open files or memory is denied; it may have cleared `PR_SET_DUMPABLE`, or \
              `kernel.yama.ptrace_scope` is above 1",
         ),
         _ => error,
