@@ -93,7 +93,7 @@ impl Files {
         let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
         for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
             // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.
-            files.leave_out(directory, 0, "a directory outside `priv_dir()`; of its files, only open ones are copied");
+            files.leave_out(directory, 0, "this directory is outside `priv_dir()`, so only its open files are copied");
         }
         let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
         let deadline = Deadline::after(COPY_FILES);
@@ -114,7 +114,7 @@ impl Files {
     /// Downloads the directory of a node that runs on another host.
     fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
         let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
-        let (stay, directory) = node.far.as_ref().ok_or_else(|| missing("behind a prefix"))?;
+        let (stay, directory) = node.far.as_ref().ok_or_else(|| missing("reached through a command prefix"))?;
         let here = run::fresh(&run::create()?, ".fetched")?;
         self.fetched.push(here.clone());
         let files = threads::block_on(io_thread::within(deadline, stay.fetch(directory))).flatten();
@@ -168,7 +168,7 @@ impl Files {
                 }
             }
             if entries.next().is_some() {
-                self.leave_out(folder, 0, format!("the entries after the first {share}"));
+                self.leave_out(folder, 0, format!("too many entries: only the first {share} are listed"));
             }
         }
         found
@@ -220,7 +220,7 @@ impl Files {
         (&from).take(HEAD).read_to_end(&mut head)?;
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
-            return Err(io::Error::other(format!("a core file; with {}=1 it is in `cores`", cores::COPY)));
+            return Err(io::Error::other(format!("a core file; set {}=1 to copy it to `cores`", cores::COPY)));
         }
         if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
             return Err(io::Error::other("may hold a secret"));
@@ -228,7 +228,7 @@ impl Files {
         let (start, note) = match bytes.saturating_sub(limit) {
             0 => (0, None),
             _ if limit == 0 || head.contains(&0) => {
-                return Err(io::Error::other(format!("too large: there was room for {limit} bytes")));
+                return Err(io::Error::other(format!("too large: the file exceeds the limit of {limit} bytes")));
             }
             // Keep the start of an Erlang crash dump, which has the crash reason and the process list.
             _ if head.starts_with(b"=erl_crash_dump") => (0, Some(format!("only the first {limit} bytes"))),

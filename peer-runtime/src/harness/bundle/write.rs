@@ -74,7 +74,7 @@ fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
         format!("no bundle: this executable is outside cargo's target directory; set {variable} to a directory")
     })?;
     write().map_err(|error| {
-        format!("cannot write its bundle to `{}`: {error}; {variable} names another directory", directory.display())
+        format!("cannot write its bundle to `{}`: {error}; set {variable} to another directory", directory.display())
     })
 }
 

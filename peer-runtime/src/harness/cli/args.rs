@@ -154,7 +154,7 @@ fn adapt(flag: Arg) -> Arg {
         "bench" => flag.help("Run nothing, since there are no benchmarks"),
         "list" => flag.help("List the tests, and run none"),
         "nocapture" => flag.alias("no-capture").help("Print the output of nodes as it arrives, with their names"),
-        "quiet" => flag.conflicts_with(Resettable::Reset).help("As --format=terse"),
+        "quiet" => flag.conflicts_with(Resettable::Reset).help("Same as --format=terse"),
         "skip" => flag.help("Skip tests whose names contain FILTER; may be repeated"),
         "test_threads" => flag
             .value_name("N")

@@ -88,14 +88,14 @@ pub(super) fn is_failing() -> bool {
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
         Ok(job) => run(job).await,
-        Err(problem) => Err(failed(format!("cannot decode its job: {problem}"))),
+        Err(problem) => Err(failed(format!("cannot decode the rank's job: {problem}"))),
     };
     codec::encoded(&result)
 }
 
 /// Decodes the result of [`run_rank`].
 pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
-    codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode its result: {problem}"))))
+    codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
 }
 
 async fn run(job: Job) -> Result<(), RankError> {

@@ -36,7 +36,7 @@ struct Ranks {
 /// Runs the body of `test` on all `nodes` until all have passed or one has failed.
 pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Problem> {
     let Some(scope) = scope::scope() else {
-        return Err(Problem::Returned(BodyError::other("a test without a scope".to_owned())));
+        return Err(Problem::Returned(BodyError::other("the `everywhere` test has no scope".to_owned())));
     };
     let _barriers = OwnBarriers::new(&scope, nodes);
     let mut ranks = Ranks::start(test, nodes, scope);

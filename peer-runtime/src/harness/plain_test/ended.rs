@@ -94,8 +94,9 @@ pub(crate) fn conclude(run: Run) -> bool {
     match &unknown[..] {
         [(_, first), ..] if unknown.len() > NAMED => {
             let (count, parent) = (unknown.len(), first.parent().unwrap_or(first).display());
-            let text =
-                format!("libtest does not tell which test has failed, so {count} keep their directories in {parent}");
+            let text = format!(
+                "libtest does not report which test failed, so {count} tests keep their directories in {parent}"
+            );
             report::print_note("", &Note::Problem(text));
         }
         _ => {
@@ -146,7 +147,7 @@ impl Ended {
             // after that report.
             Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
-                let error = BodyError::other("libtest has printed the reason".to_owned());
+                let error = BodyError::other("see libtest's output for the reason".to_owned());
                 outcome = evidence::with_problem(&scope, outcome, Problem::Returned(error));
             }
             _ => {}

@@ -44,6 +44,6 @@ pub(super) fn write() {
         Ok(path) => format!("the output of the peers of each plain test is in {}", path.display()),
         Err(error) => format!("cannot write the output of the peers of the plain tests: {error}"),
     };
-    let hint = "for the report of a test that has returned an error, run it with `--exact`";
+    let hint = "to get a report for a test that returned an error, run that test alone with `--exact`";
     report::print_note("", &Note::Problem(format!("{text}; {hint}")));
 }

@@ -22,7 +22,7 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     }
     let missing = |path: String, place: SourceLocation, requires: &[Requirement], attribute: &str| {
         let takes_one = requires.iter().any(|required| matches!(required, Requirement::Network));
-        takes_one.then(|| format!("`{path}` ({place}) takes a `Net`, but has none: add `network` to {attribute}"))
+        takes_one.then(|| format!("`{path}` ({place}) takes a `Net`, but has no network: add `network` to {attribute}"))
     };
     for hook in [branch.init, branch.end, branch.init_case, branch.end_case].into_iter().flatten() {
         let attribute = if branch.name().is_empty() { "`peer::main!`" } else { "its `#[peer_group]`" };

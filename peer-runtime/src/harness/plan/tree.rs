@@ -51,7 +51,7 @@ impl Branch {
         });
         match &mut self.items[at] {
             Item::Group(inner) => inner,
-            Item::Test(_) => unreachable!("it was looked for among the groups"),
+            Item::Test(_) => unreachable!("the index always points to a group"),
         }
     }
 

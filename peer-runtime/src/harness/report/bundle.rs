@@ -132,7 +132,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     };
     // Report the error only for an attempt with a bundle. Any other attempt is merely missing from the totals.
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
-        problems.push(format!("cannot add it to the index of the run: {error}"));
+        problems.push(format!("cannot add the result to the run's index: {error}"));
     }
     problems.extend(github::add(&entry).err());
     problems

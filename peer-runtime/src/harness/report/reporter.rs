@@ -39,7 +39,7 @@ pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reportin
         reporter.run(&events);
         !reporter.terminal.has_failed()
     });
-    Ok(Reporting { thread: thread.map_err(|error| format!("cannot start the thread that reports: {error}"))? })
+    Ok(Reporting { thread: thread.map_err(|error| format!("cannot start the reporter thread: {error}"))? })
 }
 
 /// Prints the list of tests, without starting a run. Returns false if the list cannot be written.

@@ -48,7 +48,7 @@ pub(super) fn run(
         };
         return Tried { verdict, attempts, last };
     }
-    unreachable!("there are fewer retries than numbers")
+    unreachable!("the loop returns after the last retry")
 }
 
 /// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine caused the failure.

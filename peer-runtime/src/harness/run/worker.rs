@@ -298,7 +298,7 @@ impl Worker {
     }
 
     fn thread_ended(&self) -> Problem {
-        Problem::NotRun(self.missing.clone().unwrap_or_else(|| "its thread has finished".to_owned()))
+        Problem::NotRun(self.missing.clone().unwrap_or_else(|| "the worker thread has already exited".to_owned()))
     }
 
     fn note(&mut self, event: WorkerEvent) {

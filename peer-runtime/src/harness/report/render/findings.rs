@@ -99,7 +99,7 @@ fn text(finding: &Finding, with_time: bool) -> String {
     match finding {
         Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
         Finding::Panic(it) => panic(it, &when),
-        Finding::Stopped(node) => format!("{node} does not run: a signal such as SIGSTOP has stopped it"),
+        Finding::Stopped(node) => format!("{node} is suspended: a signal such as SIGSTOP has stopped it"),
         Finding::Cycle(cycle) => waits::cycle(cycle),
         Finding::Chain(chain) => waits::chain(chain),
         Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
@@ -131,7 +131,7 @@ fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, ..
 fn unanswered(Request { node, port, waited, .. }: &Request) -> String {
     match waited {
         Some(waited) => format!("a request to {node} (port {port}) had no answer for {}", tenths(*waited)),
-        None => format!("a client of {node} (port {port}) may have got no answer"),
+        None => format!("a client of {node} (port {port}) may not have received an answer"),
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
     let _ = match &chain.end {
         End::Unknown | End::Cycle => Ok(()),
         End::Unseen(_) if chain.parties.is_empty() => Ok(()),
-        End::Loop => write!(text, "\n  that one waits for one of the above"),
+        End::Loop => write!(text, "\n  the last thread or task waits for one of those above"),
         End::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
         End::Unread(node) => write!(text, "\n  {node} has not read what was sent on the connection"),
         End::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
@@ -42,7 +42,7 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
             write!(text, "\n  no thread or task was found that holds a permit")
         }
         End::AnyOf(parties) => {
-            text.push_str("\n  the holder of the lock is unknown; these refer to it, in no order:");
+            text.push_str("\n  the lock's holder is unknown; these threads and tasks refer to the lock (unordered):");
             for party in parties {
                 add(&mut text, &format!("a {} that {}", party.kind(), party.state.words()), party);
             }

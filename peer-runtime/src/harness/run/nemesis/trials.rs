@@ -102,7 +102,7 @@ fn faults(schedule: &Schedule) -> String {
 }
 
 fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
-    let how = if *is_complete { "shrunk to" } else { "shrinking ended early, at" };
+    let how = if *is_complete { "shrunk to" } else { "shrinking stopped early with" };
     let rate = if *runs == 0 { String::new() } else { format!(", which failed {failed} of {runs} runs") };
     let steps: String = schedule.steps.iter().map(|step| format!("\n  {step}")).collect();
     format!("{how} {}{rate}{steps}", faults(schedule))
