@@ -181,10 +181,10 @@ impl<'a> Nemesis<'a> {
         let scope = scope::scope().ok_or("this thread does not belong to a `#[peer_test]`")?;
         let trial = Trial::of(&scope).unwrap_or_default();
         if trial.played.get().is_some() {
-            return Err("a test runs one nemesis, so that one schedule replays it; for more runs, use `repeat`".into());
+            return Err("a test runs one nemesis at most, so that one schedule can replay the test; for more runs, use `repeat`".into());
         }
         if self.nodes.is_empty() {
-            return Err("it has no nodes".into());
+            return Err("no nodes were passed to `Nemesis::new`".into());
         }
         let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), losses: Default::default() };
         let roles = std::mem::take(&mut self.roles);

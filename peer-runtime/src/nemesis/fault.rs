@@ -129,7 +129,7 @@ impl Menu {
         check: impl Fn(&Step) -> Result<(), String>,
     ) -> Result<Schedule, String> {
         if duration > LONGEST {
-            return Err("a run takes at most 7 days".to_owned());
+            return Err("the duration of the run exceeds the maximum of 7 days".to_owned());
         }
         let mut dice = Dice(Xoshiro256PlusPlus::seed_from_u64(seed));
         // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
@@ -191,7 +191,7 @@ impl Dice {
 
     fn time(&mut self, range: &Range<Duration>) -> Result<Duration, String> {
         let width = range.end.checked_sub(range.start).filter(|_| range.end <= LONGEST);
-        let width = width.ok_or_else(|| format!("the range {range:?} must ascend, to at most 7 days"))?;
+        let width = width.ok_or_else(|| format!("the range {range:?} must ascend and not exceed 7 days"))?;
         Ok(range.start + Duration::from_millis(self.0.next_u64() % (width.as_millis() as u64).max(1)))
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn parse(text: &str, check: impl Fn(&Step) -> Result<(), String>) -> 
     if parser.has_ended {
         Ok(parser.schedule)
     } else {
-        Err(format!("line {last}: it is cut off; the last line must be `end`"))
+        Err(format!("line {last}: the schedule is incomplete; the last line must be `end`"))
     }
 }
 
@@ -39,8 +39,8 @@ impl Parser {
             _ if self.has_ended => return Err("only comments may follow `end`".to_owned()),
             _ if !self.has_begun => match words.join(" ").strip_prefix(MAGIC).map(str::trim) {
                 Some(VERSION) => self.has_begun = true,
-                Some(_) => return Err(format!("this release of `peer` reads version {VERSION}")),
-                None => return Err(format!("a schedule begins with `{MAGIC} {VERSION}`")),
+                Some(_) => return Err(format!("this release of `peer` reads only version {VERSION}")),
+                None => return Err(format!("a schedule must begin with `{MAGIC} {VERSION}`")),
             },
             ["end"] => self.has_ended = true,
             ["wait", words @ ..] => self.schedule.rest = limited(self.schedule.rest + time(&words.join(" "))?)?,
@@ -70,10 +70,10 @@ fn step(words: &[&str], wait: Duration) -> Result<Step, String> {
         "loss" => Action::Loss(take_share(&mut rest)?),
         _ => {
             let all = "wait, kill, pause, power_off, delay_syncs TIME, isolate, partition, mute, delay TIME, loss SHARE or end";
-            return Err(format!("a line begins with {all}"));
+            return Err(format!("a line must begin with {all}"));
         }
     };
-    let end = end.ok_or("a fault ends with its duration, such as `for 2s`")?;
+    let end = end.ok_or("a fault line must end with its duration, such as `for 2s`")?;
     Ok(Step { wait, action, target: target(rest)?, lasting: time(&words[end + 1..].join(" "))? })
 }
 
@@ -136,13 +136,13 @@ fn duration(text: &str) -> Option<Duration> {
 }
 
 fn limited(time: Duration) -> Result<Duration, String> {
-    if time <= LONGEST { Ok(time) } else { Err("a time is at most 7 days".to_owned()) }
+    if time <= LONGEST { Ok(time) } else { Err("the duration exceeds the maximum of 7 days".to_owned()) }
 }
 
 fn share(text: &str) -> Result<f64, String> {
     let (number, whole) = text.strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
     let share = number.parse().ok().map(|number: f64| number / whole).filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| broken("a share is between 0 and 1, such as `0.1` or `10%`", text))
+    share.ok_or_else(|| broken("a share must be between 0 and 1, such as `0.1` or `10%`", text))
 }
 
 /// A schedule with every kind of line in format version 1. Later releases must still be able to parse it.
@@ -216,15 +216,15 @@ mod tests {
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
             ("schedule 1", "schedule 2", "line 1, `peer schedule 2`: this release"),
-            ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule begins"),
+            ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),
-            ("1.5s", "8days", "line 2, `wait 8days`: a time is at most"),
-            ("kill", "kil", "line 3, `kil 0,2 for 2s`: a line begins"),
+            ("1.5s", "8days", "line 2, `wait 8days`: the duration exceeds"),
+            ("kill", "kil", "line 3, `kil 0,2 for 2s`: a line must begin"),
             ("0,2", "-1", "line 3, `kill -1 for 2s`: the target"),
-            (" for 2s", "", "line 3, `kill 0,2`: a fault ends"),
+            (" for 2s", "", "line 3, `kill 0,2`: a fault line must end"),
             ("0.1", "10", "line 19, `loss 10 0 for 1s`: a share"),
-            ("end\n", "", "line 20: it is cut off"),
+            ("end\n", "", "line 20: the schedule is incomplete"),
             ("end\n", "end\nwait 1s", "line 22, `wait 1s`: only comments"),
         ] {
             let refused = read(&PINNED.replace(old, new)).unwrap_err();

@@ -45,7 +45,7 @@ impl Cluster {
             Action::Kill | Action::Pause | Action::PowerOff | Action::DelaySyncs(_) => return Ok(()),
             _ if self.net.is_none() => "add `network` to `#[peer_test]`",
             _ if size == 1 => "a network fault needs two nodes",
-            Action::Isolate | Action::Partition | Action::Mute if hit == size => "it leaves no node on the other side",
+            Action::Isolate | Action::Partition | Action::Mute if hit == size => "this fault cannot hit all nodes",
             Action::Loss(share) if !(0.0..=1.0).contains(share) => "the share must be between 0 and 1",
             _ => return Ok(()),
         }

@@ -44,7 +44,7 @@ pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
 fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     if File::open(path)?.take(FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES {
-        return Err(io::Error::other(format!("a schedule has at most {} MiB", FILE_BYTES >> 20)));
+        return Err(io::Error::other(format!("the file exceeds the limit of {} MiB", FILE_BYTES >> 20)));
     }
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
         return Err(io::Error::other("it is UTF-16; save it as UTF-8"));

@@ -60,7 +60,7 @@ impl Content {
         while let Some(data) = next_data(&file, offset)?.filter(|data| *data < copy.length.min(end)) {
             offset = data - data % BLOCK as u64;
             if let Some(block) = self.read_block(&file, offset, &mut buffer[..copy.block_length(offset)])? {
-                let too_large = || io::Error::other(format!("its files have more than {} GiB", CAPACITY >> 30));
+                let too_large = || io::Error::other(format!("the node's files exceed {} GiB", CAPACITY >> 30));
                 room = room.checked_sub(block.len() as u64).ok_or_else(too_large)?;
                 copy.blocks.insert(offset, block);
             }

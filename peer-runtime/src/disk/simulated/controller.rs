@@ -216,7 +216,7 @@ impl Controller {
     fn write_through(&mut self, file: &Inode) -> io::Result<()> {
         if let Some(path) = self.image.locate(file)? {
             let text =
-                format!("writes {path:?} synchronously: such a file loses nothing, and `O_SYNC` escapes sync faults");
+                format!("writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults");
             self.faults.remark(Remark::WriteThrough, &text);
             self.image.exempt.insert(path);
         }
@@ -224,7 +224,7 @@ impl Controller {
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
-        self.faults.remark(Remark::LostTrack, &format!("its disk cannot tell what it syncs: {error}"));
+        self.faults.remark(Remark::LostTrack, &format!("the disk cannot track the node's syncs: {error}"));
         self.problem.get_or_insert(error);
     }
 

@@ -82,7 +82,7 @@ pub(super) fn links(root: &Path, inode: &Inode) -> io::Result<Vec<Link>> {
         }
         previous = outcome;
     }
-    Err(about(&inode.path()?)(io::Error::other("it is renamed without pause")))
+    Err(about(&inode.path()?)(io::Error::other("the file keeps being renamed")))
 }
 
 fn is_name_below(root: &Path, path: &Path) -> bool {

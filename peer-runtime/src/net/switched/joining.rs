@@ -27,7 +27,7 @@ pub(super) fn verify(options: &StartOptions) -> Result<(), Error> {
         }
     }
     if options.connection != Connection::StandardIo {
-        let problem = "a peer in a `network` is controlled over standard I/O, which no fault touches";
+        let problem = "a peer in a `network` must be controlled over standard I/O, which network faults do not affect";
         return Err(
             Error::option("connection", format!("{:?}", options.connection), problem).hint("remove this option")
         );

@@ -66,8 +66,12 @@ impl Session {
 
     pub(crate) fn reserve(&self) -> Result<Endpoint, Error> {
         let host = self.network.reserve().ok_or_else(|| {
-            Error::new(ErrorKind::BadOption, "reserving an address", format!("a network has at most {}", NODES.len()))
-                .hint("let peers share an endpoint, with the option `network`")
+            Error::new(
+                ErrorKind::BadOption,
+                "reserving an address",
+                format!("a network has at most {} addresses", NODES.len()),
+            )
+            .hint("let peers share an endpoint, with the option `network`")
         })?;
         self.state.lock().hosts.insert(host);
         Ok(self.network.endpoint(host))

@@ -82,7 +82,7 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
         ),
         (
             options.exec.is_some() && erlang.install.is_some(),
-            "`exec` selects the installation, too: remove one of them",
+            "`exec` and `.install(..)` both select the Erlang installation: remove one of them",
         ),
         (
             !is_here && options.connection != Connection::StandardIo,

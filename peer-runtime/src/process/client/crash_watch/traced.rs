@@ -115,13 +115,13 @@ impl CrashWatch {
                 )
             }
             Difference::ManyFaults => {
-                "it handled many faults, which tracing slows down, so a crash right after them has no line".to_owned()
+                "tracing was suspended because it handled many faults, so a crash in that time has no source location".to_owned()
             }
             Difference::InterruptedCall => {
-                "a signal that it ignores interrupted one of its system calls, and the tracing ended there".to_owned()
+                "an ignored signal interrupted one of its system calls, so tracing was stopped".to_owned()
             }
             Difference::ForeignWait => {
-                "a `wait` or `waitpid(-1)` in the test process returned one of its threads, and the tracing ended there"
+                "a `wait` or `waitpid(-1)` in the test process returned one of the traced threads, so tracing was stopped"
                     .to_owned()
             }
         };

@@ -30,7 +30,7 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
                 (path, Ok(metadata)) if metadata.is_dir() => folders.push_back(path),
                 (path, Ok(metadata)) if metadata.is_file() => found.push((path, metadata.len())),
                 (path, _) => {
-                    files.push(FetchedFile { path: path.into(), size: 0, content: Err("no regular file".into()) })
+                    files.push(FetchedFile { path: path.into(), size: 0, content: Err("not a regular file".into()) })
                 }
             }
         }
@@ -49,7 +49,7 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
 /// any other file.
 fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
     if size > limit && (limit == 0 || !is_log(path)) {
-        return Err(io::Error::other(format!("too large: there was room for {limit} bytes")));
+        return Err(io::Error::other(format!("too large: the file exceeds the limit of {limit} bytes")));
     }
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     file.seek(SeekFrom::Start(size.saturating_sub(limit)))?;

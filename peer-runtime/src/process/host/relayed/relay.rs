@@ -105,7 +105,7 @@ async fn run() -> io::Result<()> {
 /// Moves the connection from standard input and output to new descriptors, and redirects both streams to `/dev/null`.
 fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
     if io::stdin().is_terminal() {
-        return Err(io::Error::other("standard input is a terminal, which changes bytes"));
+        return Err(io::Error::other("standard input is a terminal, which would corrupt binary data"));
     }
     // `srun --unbuffered` connects only standard output to a terminal. Switch it to raw mode, so that it does not alter
     // the bytes.

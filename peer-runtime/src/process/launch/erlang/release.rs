@@ -62,12 +62,12 @@ impl Release {
         let found = String::from_utf8_lossy(&found);
         let mut versions = found.split_whitespace();
         let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
-            return Err(format!("`{}` does not name two versions", path.display()));
+            return Err(format!("`{}` must contain the ERTS version and the release version", path.display()));
         };
         let path = root.join(format!("releases/{version}/start.boot"));
         let script = Term::from_binary(&read(&path)?).and_then(|script| script.get());
         let (_, (name, _), steps): (Atom, (String, Term), _) =
-            script.map_err(|problem| format!("`{}` is no boot script: {problem}", path.display()))?;
+            script.map_err(|problem| format!("`{}` is not a valid boot script: {problem}", path.display()))?;
         let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
         Ok(Self { root, name, version: version.to_owned(), steps, erl })
     }
