@@ -20,7 +20,7 @@ pub(crate) fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?).find(differs) {
         let operation = C::describe(&operation.input, operation.output());
         return Err(Error::other(format!(
-            "`{operation}` would be loaded as another operation: use an enum for its value"
+            "`{operation}` would be loaded back as another operation; use an enum as its value type"
         )));
     }
     Ok(bytes)
@@ -28,8 +28,9 @@ pub(crate) fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
 
 pub(crate) fn decode<C: Checker>(bytes: &[u8]) -> Result<Vec<Op<C>>> {
     let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
-    let rest = bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("it is not a saved history, such as `history.bin`"))?;
-    let rest = rest.strip_prefix(VERSION).ok_or_else(|| invalid("its version is not 1; update `peer`"))?;
+    let rest =
+        bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("the file is not a saved history like `history.bin`"))?;
+    let rest = rest.strip_prefix(VERSION).ok_or_else(|| invalid("its format version is not 1; update `peer`"))?;
     let mut decoder = rmp_serde::Deserializer::from_read_ref(rest);
     decoder.set_max_depth(DEPTH);
     let operations = Vec::<Op<C>>::deserialize(&mut decoder)

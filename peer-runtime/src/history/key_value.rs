@@ -208,6 +208,9 @@ impl Translation for Store<'_> {
         let appends = earlier().filter(|(_, other)| matches!(other.input, Append(_)));
         let flawed = appends.filter_map(|(index, append)| Some((index, self.flaw(append, get)?)));
         let put = earlier().find(|(_, other)| matches!(&other.input, Put(value) if text(get).starts_with(value)));
-        flawed.take(LISTED).chain(put.map(|(index, _)| (index, "the reply begins with this".to_owned()))).collect()
+        flawed
+            .take(LISTED)
+            .chain(put.map(|(index, _)| (index, "the reply starts with this value".to_owned())))
+            .collect()
     }
 }

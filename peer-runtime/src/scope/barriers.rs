@@ -164,7 +164,7 @@ impl Barriers {
         Broken::new(Break::Refused, what).hint(if self.is_test {
             "to wait for nodes that the group shares, use `Peer::barrier`"
         } else {
-            "this process is not a node, so it does not wait for an origin either"
+            "this process is not a node, so it also has no origin to wait for"
         })
     }
 

@@ -84,7 +84,7 @@ fn scope_or_root() -> Scope {
 
 /// The hint for a thread that belongs to no scope.
 const ENTER: &str =
-    "in a thread that a test starts, also in one of a shared pool, call `enter()` on the test's `peer::scope()`";
+    "pass the test's `peer::scope()` to this thread and call `enter()` there, even in a shared thread pool";
 
 fn no_scope(operation: impl Into<String>) -> Error {
     let what = "this thread has no scope, because it is not the thread of a test";

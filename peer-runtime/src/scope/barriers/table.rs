@@ -111,7 +111,7 @@ impl Table {
             return Some(Broken::new(Break::Ended, why));
         }
         if self.meetings.iter().map(|(_, meeting)| meeting.waiting.len()).sum::<usize>() >= ROOM {
-            return Some(refused("the limit of 65,536 waits at barriers is reached"));
+            return Some(refused("the scope has reached its limit of 65,536 concurrent waits at barriers"));
         }
         let counted = matches!(members, Members::Count(_));
         if *who == Who::Origin && members == Members::Nodes {
@@ -120,7 +120,7 @@ impl Table {
         }
         let is_there = |at: usize| self.meetings[at].1.members == members && self.meetings[at].1.has(who);
         if !counted && self.find(name).is_ok_and(is_there) {
-            let hint = "to count each of them, use `.parties(n)`";
+            let hint = "to count each arrival separately, use `.parties(n)`";
             return Some(refused("this participant is already waiting there, and counts once").hint(hint));
         }
         None
@@ -181,7 +181,7 @@ fn disagreement(meeting: &Meeting, label: &str, members: Members) -> Broken {
         meeting.waiting.iter().map(|one| format!("{} says {}", one.label, described(meeting.members))).collect();
     said.push(format!("{label} says {}", described(members)));
     let text = format!("the participants disagree on who takes part:\n{}", said.join("\n"));
-    Broken::new(Break::Refused, text).hint("use the same options in all of them")
+    Broken::new(Break::Refused, text).hint("use the same barrier options in all participants")
 }
 
 fn described(members: Members) -> String {

@@ -91,7 +91,7 @@ impl Link {
             return Err(operation.invalid("a cut drops every frame: use `link` for other effects"));
         }
         let port = match rule.port {
-            Some(0) => return Err(operation.invalid("no traffic has the port 0")),
+            Some(0) => return Err(operation.invalid("port 0 cannot match any traffic")),
             Some(port) => format!(", port {port}"),
             None => String::new(),
         };

@@ -114,7 +114,7 @@ impl Inspection {
         let mut read: Vec<_> = in_time.map(|task| Watched::new(*task, tasks.read(*task))).collect();
         if is_cut || read.len() < all.len() {
             self.note(&format!(
-                "the list of tasks is cut short: reading it has a budget of {}",
+                "the list of tasks is cut short: the time limit for reading tasks is {}",
                 timeouts::display(budget)
             ));
         }
@@ -128,7 +128,7 @@ impl Inspection {
     fn read_copies(&mut self, tasks: &Tasks<'_>, earlier: &Earlier, users: &[&Thread], budget: Duration) {
         let Earlier::Twice(copies) = earlier else {
             return self.note(
-                "async tasks are missing if the server has cancelled a request: there was no room for a copy of its heap",
+                "async tasks of cancelled requests may be missing: there was no room for a copy of the server's heap",
             );
         };
         let [older, newer] =
