@@ -48,7 +48,9 @@ pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     peer.process.host_address().filter(|host| host.has_own_loopback)?;
     let back = if ip::own().is_loopback() { "; it reaches peers on this machine only if you set PEER_IP" } else { "" };
     Some(match ip(peer) {
-        ip if ip.is_loopback() => "its host has only its own 127.0.0.1, which no other host reaches".to_owned(),
+        ip if ip.is_loopback() => {
+            "the peer's host has no address except its own 127.0.0.1, which other hosts cannot reach".to_owned()
+        }
         ip => format!(
             "its host has its own 127.0.0.1; other hosts reach it at {ip}: use `Peer::addr` and `peer::node::addr`{back}"
         ),
@@ -60,7 +62,8 @@ pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
 pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
     let ready = options.ready.clone().unwrap_or_default();
     let refuse = |problem| {
-        Error::option("ready", &ready, problem).hint("use `Ready::Line`, or a `Ready::Probe`, which runs there")
+        Error::option("ready", &ready, problem)
+            .hint("use `Ready::Line`, or a `Ready::Probe`, which runs where the peer runs")
     };
     let chosen = ip::of_peer(options).ok().flatten();
     // Returns the address of the peer, or `None` if the peer uses the network of this machine.

@@ -119,7 +119,8 @@ impl UntypedCall {
         }
         let answer = match &mut self.state {
             CallState::Failed(error) => {
-                let polled_again = || Error::new(ErrorKind::Io, "call", "it was polled after it had failed");
+                let polled_again =
+                    || Error::new(ErrorKind::Io, "call", "the future was polled again after it had failed");
                 return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
             }
             CallState::Sent { answer, .. } => match Pin::new(answer).poll(cx) {
@@ -129,7 +130,11 @@ impl UntypedCall {
                 Poll::Ready(answer) => answer.unwrap_or(CallAnswer::TimedOut),
             },
             CallState::Unsent { .. } | CallState::Done => {
-                return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), "it was polled after completion")));
+                return Poll::Ready(Err(Error::new(
+                    ErrorKind::Io,
+                    self.operation(),
+                    "the future was polled after completion",
+                )));
             }
         };
         self.state = CallState::Done;

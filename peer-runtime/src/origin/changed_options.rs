@@ -99,10 +99,14 @@ fn same<T: PartialEq + Debug>(option: &str, new: Option<T>, now: Option<T>) -> R
 
 fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
     let now = now.map_or_else(|| "none".to_owned(), |now| format!("`{now:?}`"));
-    cannot_change(option, &format!("{new:?}"), &format!("a restart cannot change it, and the peer has {now}"))
+    cannot_change(
+        option,
+        &format!("{new:?}"),
+        &format!("a restart cannot change this option; its current value is {now}"),
+    )
 }
 
 fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
     Error::new(ErrorKind::BadOption, "restart", format!("invalid option `{option}: {value}`: {problem}"))
-        .hint("keep it as it is, or start another peer")
+        .hint("leave this option unchanged, or start another peer")
 }

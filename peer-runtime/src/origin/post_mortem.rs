@@ -11,9 +11,8 @@ use crate::util::timeouts::{Deadline, NAMES};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
-const CLOSED: &str = "the process ran on; a server that closes descriptors that it did not open, or calls `exec`, must start as a `program`";
-const UNHANDLED: &str =
-    "no crash handler ran, as after a stack overflow in a thread of a C library; PEER_TRACE=1 shows the line";
+const CLOSED: &str = "the process kept running; a server must start as a `program` if it calls `exec` or closes descriptors that it did not open";
+const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; PEER_TRACE=1 shows the line";
 
 /// Determines why a peer that is gone has exited, and records the result in its crash site. `is_watched` is true if the
 /// peer would have announced a crash.

@@ -137,7 +137,7 @@ impl Spool {
         let end = self.written + records.len() as u64;
         // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.
         if getrlimit(Resource::Fsize).current.is_some_and(|limit| end > limit) {
-            return Err("its file would exceed the limit of `ulimit -f`".to_owned());
+            return Err("the output file would exceed the size limit set by `ulimit -f`".to_owned());
         }
         let failed = |error| format!("cannot write it to a file in `{}`: {error}", resources::base().display());
         let file = match &self.file {
@@ -181,13 +181,13 @@ impl Spool {
             (None, Some(file)) if range.start < self.written => {
                 let mut bytes = vec![0; most(self.written - range.start)];
                 let read = file.read_exact_at(&mut bytes, range.start);
-                read.map_err(|error| Loss(format!("cannot read its file: {error}").into()))?;
+                read.map_err(|error| Loss(format!("cannot read the output file: {error}").into()))?;
                 bytes
             }
             (None, _) => return Err(self.loss.clone().expect("only a loss leaves a gap")),
         };
         let records = Records(bytes);
-        records.iter().next().ok_or_else(|| Loss("its file is damaged".into()))?;
+        records.iter().next().ok_or_else(|| Loss("the output file is damaged".into()))?;
         Ok(records)
     }
 }

@@ -43,7 +43,7 @@ impl Ports {
     pub(crate) fn lease(&self) -> Result<u16, Error> {
         let mut leases = self.0.lock();
         let Some(leases) = &mut *leases else {
-            return Err(Error::new(ErrorKind::NoScope, FREE_PORT, "the scope has ended and returned its ports"));
+            return Err(Error::new(ErrorKind::NoScope, FREE_PORT, "the scope has ended and released its ports"));
         };
         let (port, lease) = lease()?;
         leases.push(lease);
@@ -72,9 +72,9 @@ fn lease() -> Result<(u16, NameLease), Error> {
             Err(error) => return Err(failed(&error)),
         }
     }
-    let what = format!("all {} ports of the range are in use or leased", ports.len());
+    let what = format!("all {} candidate ports are in use or leased", ports.len());
     Err(Error::new(ErrorKind::Io, FREE_PORT, what)
-        .hint("leases end with their tests; `ss -lntu` lists the processes that listen"))
+        .hint("a leased port is released when its test ends; `ss -lntu` lists the listening sockets"))
 }
 
 fn failed(error: &io::Error) -> Error {

@@ -136,7 +136,9 @@ static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
 fn report(error: &io::Error) {
-    let text = format!("tests of this process do not use the slots that all runs of this user share: {error}");
+    let text = format!(
+        "this process runs its tests without a node limit, because it cannot use the slots that all runs of this user share: {error}"
+    );
     PROBLEM.lock().get_or_insert(text);
 }
 

@@ -34,7 +34,7 @@ const EVAL: &str = "eval";
 /// let _: Atom = node.eval("timer:sleep(7000)").timeout(Duration::from_secs(10)).await?;
 /// # node.stop().await?; Ok(()) }
 /// ```
-#[must_use = "the text does not run until this is awaited"]
+#[must_use = "the code is not evaluated until this is awaited"]
 pub struct Eval<R> {
     peer: Arc<Incarnation>,
     code: String,
@@ -63,7 +63,7 @@ impl<R> Eval<R> {
     }
 
     fn invalid(&self, what: &Term) -> Error {
-        self.peer.error(ErrorKind::BadArg, EVAL, format!("the text is not valid: {what}"))
+        self.peer.error(ErrorKind::BadArg, EVAL, format!("the source code is not valid: {what}"))
     }
 
     /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.

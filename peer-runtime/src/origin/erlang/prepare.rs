@@ -26,7 +26,7 @@ pub(in crate::origin) fn verify(name: &str, options: &StartOptions) -> Result<()
             .hint("start `erl -sname NAME` as a `program`, or add the option `network: None`"));
     }
     if !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
-        let problem = "in a cluster of Erlang, a name has only the characters a-z, A-Z, 0-9, _ and -";
+        let problem = "in an Erlang cluster, a name may contain only the characters a-z, A-Z, 0-9, _ and -";
         return Err(Error::option("name", name, problem));
     }
     Ok(())

@@ -104,7 +104,7 @@ impl Setup<'_> {
         let is_long = of_cluster.contains('.');
         if has_long_name(self.options).is_some_and(|own| own != is_long) {
             return Err(format!(
-                "long and short names do not connect: match `host` and `longnames` to `{}`",
+                "nodes with long and short names cannot connect: set `host` and `longnames` to match `{}`",
                 member.name()
             ));
         }
@@ -150,7 +150,7 @@ impl Setup<'_> {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }
         let unknown =
-            |error| format!("`host: {host:?}` is no address of this machine, `{}`: {error}", name::full_host());
+            |error| format!("`host: {host:?}` is not an address of this machine (`{}`): {error}", name::full_host());
         let ip = address.map_err(unknown)?;
         if ip.is_ipv6() {
             return Err(format!("`host: {host:?}` has no IPv4 address"));

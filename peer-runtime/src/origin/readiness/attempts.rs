@@ -112,7 +112,7 @@ impl Attempts {
         };
         match look {
             Look::Ready => refuse(
-                "it succeeds before the program has started, so it may reach an earlier server".to_owned(),
+                "the check succeeds before the program has started, so it may be reaching an earlier server".to_owned(),
                 "stop that server, or give the program a free port; `ready` must fail without the program",
             ),
             Look::Never { problem, hint } => refuse(problem, hint),

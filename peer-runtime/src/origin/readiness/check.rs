@@ -54,7 +54,7 @@ pub(super) async fn call(check: &Check, limit: Duration) -> Option<Look> {
         let _ = done.send(look);
     });
     if let Err(error) = spawned {
-        return Some(Look::NotYet(format!("cannot start a thread for it: {error}")));
+        return Some(Look::NotYet(format!("cannot start a thread for the closure: {error}")));
     }
     io_thread::within(Deadline::after(limit), result).await?.ok()
 }

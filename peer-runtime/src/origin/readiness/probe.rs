@@ -95,7 +95,7 @@ fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
             `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
         }
         io::ErrorKind::PermissionDenied => "name a file that this user may execute",
-        io::ErrorKind::NotADirectory => "keep the working directory of the program until it is ready",
+        io::ErrorKind::NotADirectory => "do not remove the program's working directory before the program is ready",
         _ if Errno::from_io_error(error) == Some(Errno::NOEXEC) => "if the probe is a script, add a `#!` line",
         _ => return None,
     })

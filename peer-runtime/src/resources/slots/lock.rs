@@ -130,7 +130,7 @@ fn failed(verb: &str, path: &Path, error: &io::Error) -> io::Error {
     let remedy = if name::is_short(error) {
         "raise `ulimit -n`, or lower PEER_JOBS"
     } else {
-        "remove its directory while no test runs"
+        "remove this file's directory while no test is running"
     };
     io::Error::other(format!("cannot {verb} `{}`: {error}; {remedy}", path.display()))
 }
