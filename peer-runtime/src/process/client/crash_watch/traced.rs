@@ -115,13 +115,13 @@ impl CrashWatch {
                 )
             }
             Difference::ManyFaults => {
-                "tracing was suspended because it handled many faults, so a crash in that time has no source location".to_owned()
+                "tracing paused after many handled faults, so a crash in that pause has no location".to_owned()
             }
             Difference::InterruptedCall => {
                 "an ignored signal interrupted one of its system calls, so tracing was stopped".to_owned()
             }
             Difference::ForeignWait => {
-                "a `wait` or `waitpid(-1)` in the test process returned one of the traced threads, so tracing was stopped"
+                "a `wait` or `waitpid(-1)` in the test process returned a traced thread, so tracing was stopped"
                     .to_owned()
             }
         };
