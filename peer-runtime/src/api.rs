@@ -9,5 +9,6 @@ pub(crate) mod mailbox;
 pub(crate) mod observation;
 pub(crate) mod options;
 pub(crate) mod owner;
+pub(crate) mod peer_ip;
 pub(crate) mod unexpected_exit;
 pub(crate) mod verdict;

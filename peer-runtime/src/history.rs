@@ -31,6 +31,7 @@ mod log;
 mod model;
 mod operation;
 mod registers;
+mod requests;
 mod search;
 mod set;
 mod verdict;

@@ -1,62 +1,72 @@
-//! The hook that runs before main. It turns a process that was started as a node or a keeper into one.
+//! Connects this crate to `peer-node`, whose hook runs before `main`.
 
+use std::ffi::OsString;
 use std::sync::Arc;
 
+use crate::api::barrier::BarrierGate;
+use crate::api::mailbox::{Mailboxes, Message};
+use crate::diag::error::Error;
 #[cfg(feature = "test")]
 use crate::harness;
-use crate::net;
-use crate::node;
-use crate::os;
-use crate::os::loader;
-use crate::process::client;
-use crate::process::host;
-use crate::process::keeper;
-use crate::process::launch::{MAIN, SELF};
+use crate::node::extension::{Extension, PEER_EXTENSIONS};
+use crate::process::{client, host, keeper};
 #[cfg(feature = "test")]
 use crate::protocol::registry;
 use crate::protocol::wire::keeper::KEEPER;
-use crate::scope;
+use crate::{net, os, scope};
 
-os::before_main!(before_main);
+#[allow(unsafe_code, reason = "an entry of a link-time table")]
+#[linkme::distributed_slice(PEER_EXTENSIONS)]
+static RUNTIME: &'static dyn Extension = &Runtime;
 
-/// Runs in every process that links this crate, so it must cost little in a process that is neither.
-fn before_main(start: &os::Start) {
-    // Keeps this text in the executable: an origin searches for it if a process does not become a node.
-    std::hint::black_box(MAIN);
-    let args = start.args();
-    loader::hide_variable(start);
-    if args.len() == 2 && args[1] == KEEPER {
-        keeper::serve(start);
-    }
-    host::serve_if_asked(&args);
-    #[cfg(any(hosts, feature = "erlang"))]
-    crate::process::launch::proxy_shell::serve_if_asked(&args);
-    net::serve_if_asked(&args);
-    node::erlang::offer_functions();
-    // Registered first, so they run last, the second one before the first.
-    os::at_exit(client::end_keeper);
-    os::at_exit(host::leave_all);
-    let is_test = is_test_executable();
-    let Some(at) = args.iter().position(|arg| arg == SELF || arg == MAIN) else {
-        if !is_test && let Some(prepared) = node::erlang::prepare(&args, start, || Arc::new(scope::root().clone())) {
-            return node::keep(prepared);
+struct Runtime;
+
+impl Extension for Runtime {
+    fn before_main(&self, start: &os::Start, args: &[OsString]) -> bool {
+        if args.len() == 2 && args[1] == KEEPER {
+            keeper::serve(start);
         }
-        if is_test {
+        host::serve_if_asked(args);
+        #[cfg(any(hosts, feature = "erlang"))]
+        crate::process::launch::proxy_shell::serve_if_asked(args);
+        net::serve_if_asked(args);
+        // Exit handlers run in reverse order: these two run last, and `end_keeper` after `leave_all`.
+        os::at_exit(client::end_keeper);
+        os::at_exit(host::leave_all);
+        is_test_executable()
+    }
+
+    fn before_main_of_origin(&self, has_tests: bool) {
+        if has_tests {
             scope::has_peer_tests();
             client::run_by(std::os::unix::process::parent_id());
         }
         #[cfg(feature = "test")]
         scope::find_plain_tests(harness::plain_test_scope);
-        return;
-    };
-    start.hide(at);
-    let prepared = node::prepare(args[at + 1..].to_vec(), Arc::new(scope::root().clone()));
-    // The main of a test executable would run the tests again, in every node.
-    if args[at] == SELF || is_test {
-        start.run_later_constructors();
-        node::serve_here(prepared);
     }
-    node::keep(prepared);
+
+    fn mailboxes(&self) -> Option<Arc<Mailboxes>> {
+        Some(scope::mailboxes())
+    }
+
+    fn barrier_gate(&self, name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
+        scope::barrier_gate(name, origin)
+    }
+
+    fn send_to_peer(&self, home: u128, message: &Message) -> Option<Result<(), Error>> {
+        scope::send_to_peer(home, message)
+    }
+
+    fn note(&self, text: &str) {
+        scope::note(text);
+    }
+
+    /// Unlike the standard library, this reads only the debug information that the captured frames need.
+    #[cfg(stacks)]
+    fn capture_stack(&self) -> crate::node::extension::CapturedStack {
+        let stack = crate::stacks::OwnStack::take();
+        Box::new(move || stack.path())
+    }
 }
 
 /// Whether this executable has tests. If so, registers the functions that run them in nodes.

@@ -92,9 +92,11 @@ pub use diag::reason::Reason;
 pub use diag::state::PeerState;
 #[cfg(feature = "test")]
 pub use harness::{Member, Rank, TestStatus, comment, skip};
+pub use node::barrier;
+pub use node::route::mailbox;
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use protocol::registry::RemoteFn;
-pub use scope::{Entered, Nodes, Scope, barrier, eventually, free_port, mailbox, priv_dir, scope, start, start_link};
+pub use scope::{Entered, Nodes, Scope, eventually, free_port, priv_dir, scope, start, start_link};
 #[cfg(feature = "test")]
 pub use scope::{TestWriter, test_writer};
 pub use util::name::random_name;

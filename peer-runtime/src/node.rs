@@ -22,6 +22,7 @@ use crate::util::name;
 
 mod async_call;
 mod async_runtime;
+pub(crate) mod awaits;
 mod barrier;
 mod boot;
 mod call;
@@ -31,9 +32,12 @@ mod descriptors;
 pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "node/erlang_origin/none.rs")]
 mod erlang_origin;
+pub(crate) mod extension;
 mod halt;
+mod hook;
 mod input;
 mod lead;
+pub(crate) mod route;
 mod runtime;
 mod serve;
 #[cfg_attr(not(feature = "erlang"), path = "node/tunnel/none.rs")]
@@ -41,15 +45,8 @@ mod tunnel;
 
 #[cfg(feature = "test")]
 pub(crate) use async_call::RANK;
-pub(crate) use barrier::gate;
-pub(crate) use boot::{Prepared, prepare};
+pub use barrier::barrier;
 pub use halt::{halt, on_stop, stopping};
-pub(crate) use serve::serve_here;
-
-/// Stores the node that was prepared before main, until main calls `enter`.
-pub(crate) fn keep(prepared: Prepared) {
-    *boot::PREPARED.lock() = Some(prepared);
-}
 
 /// Whether this process was started as a node, but has not called `enter` yet.
 pub(crate) fn has_not_entered() -> bool {
@@ -244,10 +241,4 @@ impl Origin {
             }
         }
     }
-}
-
-/// Forwards a message to the origin. Returns false in a process that is not a node. If `patient` is set, the call may
-/// block until the origin has read earlier messages.
-pub(crate) fn post_up(message: &Message, patient: bool) -> bool {
-    runtime::get().map(|node| node.post(message, patient)).is_some()
 }

@@ -23,8 +23,10 @@ mod survivors;
 mod test_output;
 
 pub(crate) use console::{Line, LineKind, Show};
-pub use current::{Entered, barrier, free_port, mailbox, priv_dir, scope, start, start_link};
-pub(crate) use current::{find_plain_tests, has_entered, has_peer_tests, mark_thread_of_test, root, send_to_root};
+pub use current::{Entered, free_port, priv_dir, scope, start, start_link};
+pub(crate) use current::{
+    barrier_gate, find_plain_tests, has_entered, has_peer_tests, mailboxes, mark_thread_of_test, note, root,
+};
 
 pub use eventually::eventually;
 pub(crate) use handle::Attachment;
@@ -33,6 +35,7 @@ pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use panics::Panicked;
 pub(crate) use printed_panics::PrintedPanic;
 pub(crate) use program::{end_by_harness, let_harness_end};
+pub(crate) use route::send_to_peer;
 pub(crate) use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
 pub(crate) use stale::stale_handles;
 pub(crate) use survivors::{UnlinkedExit, has_survivors, remaining_scopes};

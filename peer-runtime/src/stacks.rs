@@ -4,23 +4,23 @@
 //! symbolizing, work on the copy. `inspect` reads tasks while the nodes run, `graph` builds a wait-for graph across all
 //! nodes, and `findings` draws conclusions from that graph. Without the `stacks` feature, nothing is sampled.
 
-pub(crate) mod awaits;
+mod crash_watch;
+mod elf;
 pub(crate) mod hang;
 #[cfg(not(stacks))]
 mod none;
-pub(crate) mod trace;
 #[cfg(stacks)]
 mod traced;
 mod view;
 
+pub(crate) use crash_watch::{Condition, CrashWatch, Look, Tracing, is_traceable};
+pub(crate) use elf::Elf;
 #[cfg(not(stacks))]
-pub(crate) use none::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
+pub(crate) use none::{OwnThread, Stacks, Watch, describe, of_crash, place_of_main};
 #[cfg(all(fuzzing, stacks))]
 pub(crate) use traced::garbage;
 #[cfg(stacks)]
-pub(crate) use traced::{Handler, InHandler, Sample, in_handler};
-#[cfg(stacks)]
-pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, copied, describe, of_crash, place_of_main};
+pub(crate) use traced::{OwnStack, OwnThread, Stacks, Watch, describe, of_crash, place_of_main};
 #[cfg(feature = "harness")]
 pub(crate) use view::Connection;
 pub(crate) use view::{Functions, NodeStacks, Stack};

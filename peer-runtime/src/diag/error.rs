@@ -10,16 +10,10 @@ use crate::diag::reason::Reason;
 use crate::util::sanitize;
 use crate::util::timeouts;
 
-mod boot_failure;
 #[cfg_attr(not(feature = "erlang"), path = "error/exception/none.rs")]
 mod exception;
-mod host_failure;
-mod spawn_problem;
 
-pub(crate) use boot_failure::{BootFailure, BootPhase};
 pub use exception::{Class, Exception};
-pub(crate) use host_failure::{HostFailure, HostProblem};
-pub(crate) use spawn_problem::{SpawnProblem, shortage};
 
 /// The error of every operation of this crate.
 ///
@@ -84,7 +78,12 @@ pub(crate) enum ErrorKind {
     NoConnection(Option<Reason>),
     /// The control process has ended, so there is nothing left to stop or to call.
     NoProcess(Option<Reason>),
-    BootFailed(Box<BootFailure>),
+    BootFailed {
+        /// Why the process went down, if it was spawned at all.
+        reason: Option<Reason>,
+        /// Whether the same start may succeed a moment later.
+        is_infrastructure: bool,
+    },
     /// A message or a reply exceeds the limit of the connection.
     TooLarge,
     /// A value that could not be encoded or decoded.
@@ -118,11 +117,6 @@ impl Error {
     /// Creates the error of start options that cannot work. `what` says why.
     pub(crate) fn bad_option(what: String) -> Self {
         Self::new(ErrorKind::BadOption, Operation::Start, what)
-    }
-
-    /// Creates the error of a failed boot. `failure` becomes text when the error is displayed.
-    pub(crate) fn boot_failed(failure: BootFailure) -> Self {
-        Self::new(ErrorKind::BootFailed(Box::new(failure)), Operation::Start, "")
     }
 
     pub(crate) fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
@@ -160,7 +154,7 @@ impl Error {
     /// Whether a boot failed because of a resource shortage or a time-out, so that the same start may succeed a moment
     /// later.
     pub(crate) fn is_infrastructure(&self) -> bool {
-        matches!(&self.0.kind, ErrorKind::BootFailed(failure) if failure.is_infrastructure())
+        matches!(&self.0.kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
     }
 
     /// Removes the last output of the node, for a report that shows it elsewhere.
@@ -187,7 +181,7 @@ impl Error {
     pub fn is_timeout(&self) -> bool {
         match &self.0.kind {
             ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
-            ErrorKind::BootFailed(failure) => failure.reason() == Some(&Reason::BootTimeout),
+            ErrorKind::BootFailed { reason, .. } => *reason == Some(Reason::BootTimeout),
             _ => false,
         }
     }
@@ -297,7 +291,7 @@ impl Error {
     /// # }
     /// ```
     pub fn is_boot_failed(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::BootFailed(_))
+        matches!(self.0.kind, ErrorKind::BootFailed { .. })
     }
 
     /// Whether a message exceeded the limit of the connection, [`frame_limit`](crate::StartOptions::frame_limit).
@@ -326,8 +320,9 @@ impl Error {
     /// See [`node::halt`](crate::node::halt) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
         match &self.0.kind {
-            ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) => reason.as_ref(),
-            ErrorKind::BootFailed(failure) => failure.reason(),
+            ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {
+                reason.as_ref()
+            }
             ErrorKind::Barrier(Break::Down(reason)) => Some(reason),
             _ => None,
         }
@@ -342,11 +337,10 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Repr { kind, operation, node, what, timeout_hint, hint, output, .. } = &*self.0;
-        let (what, hint) = match kind {
-            ErrorKind::BootFailed(failure) => (&failure.to_string(), &failure.hint()),
-            ErrorKind::Panic(panic) => (&panic.to_string(), hint),
-            ErrorKind::Raised(exception) => (&exception.to_string(), hint),
-            _ => (what, hint),
+        let what = match kind {
+            ErrorKind::Panic(panic) => &panic.to_string(),
+            ErrorKind::Raised(exception) => &exception.to_string(),
+            _ => what,
         };
         match (operation, node) {
             (Operation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,

@@ -2,7 +2,6 @@
 //!
 //! A test failure may quote an error of this crate, so `client_errors` also sees the wording of this crate's errors.
 
-pub(crate) mod backtrace;
 pub(crate) mod client_errors;
 pub(crate) mod error_value;
 mod fields;

@@ -4,15 +4,14 @@
 //! task may move there before the call ends. So the records are shared by the whole process, and are looked up by their
 //! message.
 
+mod aborting;
 mod frames;
 mod hook;
 mod list;
 mod payload;
 mod remote;
 
-pub(crate) use super::foreign::backtrace::users_location;
-pub(crate) use super::foreign::logged_panic::logged;
-pub(crate) use super::foreign::printed_panic::printed_location;
+pub(crate) use aborting::{ABORTING, IN_CLEANUP};
 pub(crate) use frames::Frames;
 pub(crate) use hook::last;
 pub(crate) use hook::{

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use super::own_code;
+
 /// Crates that never count as user code, wherever their sources are.
-#[cfg(stacks)]
-const LIBRARIES: [&str; 12] = [
+const LIBRARIES: [&str; 11] = [
     "std",
     "core",
     "alloc",
@@ -16,11 +17,18 @@ const LIBRARIES: [&str; 12] = [
     "lock_api",
     "tokio",
     "peer",
-    "peer_runtime",
 ];
 
 /// Path fragments that identify this crate's sources and cargo's git checkouts.
-const FOLDERS: [&str; 2] = ["/peer-runtime/src/", "/git/checkouts/"];
+const FOLDERS: [&str; 7] = [
+    "/peer-base/src/",
+    "/peer-etf/src/",
+    "/peer-history/src/",
+    "/peer-inspect/src/",
+    "/peer-node/src/",
+    "/peer-runtime/src/",
+    "/git/checkouts/",
+];
 
 /// Path fragments that identify the standard library, tokio, and crates that cargo downloads. They apply only outside
 /// the workspace, because a workspace may use the same names.
@@ -55,12 +63,13 @@ impl StackFrame {
     }
 
     /// Creates a frame for a program without line tables. The function's crate decides whether the frame is user code.
-    #[cfg(stacks)]
     pub(crate) fn named(function: String, is_dependency: impl Fn(&str) -> bool) -> Self {
         let path = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
         // In `<T as kv::Store>::put`, the crate name comes from the trait's path.
         let name = path.split_once("::").and_then(|(first, _)| first.rsplit([' ', '[', '(']).next());
-        let is_user = name.is_some_and(|name| !LIBRARIES.contains(&name) && !is_dependency(name));
+        let is_user = name.is_some_and(|name| {
+            !LIBRARIES.contains(&name) && !own_code::CRATES.contains(&name) && !is_dependency(name)
+        });
         Self { is_user: is_user && !is_generated(&function), function, location: None }
     }
 
@@ -74,7 +83,6 @@ impl StackFrame {
     }
 
     /// Whether this frame belongs to the function with the path `name`, or to a closure inside that function.
-    #[cfg(stacks)]
     pub(crate) fn is_part_of(&self, name: &str) -> bool {
         // If the debug information has only line tables, an inlined function has a bare name without a module path.
         let is_inlined = !self.function.contains("::") && name.rsplit("::").next() == Some(&self.function);
@@ -87,7 +95,8 @@ impl StackFrame {
 /// has the source location of the user's attribute.
 fn is_generated(function: &str) -> bool {
     function.contains("::_::ENTRY")
-        || ["peer_runtime::", "<peer_runtime::", "peer::"].iter().any(|own| function.starts_with(own))
+        || function.starts_with("peer::")
+        || own_code::starts_with(function.trim_start_matches('<'), "")
 }
 
 /// Whether `file` is user code: a Rust source file that is not downloaded, vendored or generated. The package in `root`

@@ -78,7 +78,10 @@ pub(super) async fn register(epmd: SocketAddr, name: &str, port: u16) -> io::Res
             REGISTERED => socket::fill(&stream, &mut creation).await?,
             REGISTERED_SHORT => socket::fill(&stream, &mut creation[2..]).await?,
             _ => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "the server did not send a valid EPMD response"));
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "the server did not send a valid EPMD response",
+                ));
             }
         }
         Ok(Some(Registration { creation: u32::from_be_bytes(creation), _connection: stream }))

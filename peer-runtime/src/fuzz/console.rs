@@ -1,7 +1,9 @@
 //! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use must be bounded.
 
 use super::stream::{Cuts, checked};
-use crate::diag::panic::{Listed, logged, users_location};
+use crate::diag::backtrace::users_location;
+use crate::diag::foreign::logged_panic::logged;
+use crate::diag::panic::Listed;
 use crate::origin::last_output::Tail;
 use crate::scope::console::Console;
 

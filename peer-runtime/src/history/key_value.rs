@@ -1,12 +1,10 @@
 //! A store of strings with get, put and append.
 
 use std::collections::{BTreeSet, HashMap};
-use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::client::Client;
 use super::linearizable::{self, Numbering, Translation};
 use super::search::{Machine, State};
 
@@ -52,34 +50,6 @@ pub enum KeyValueInput {
 }
 
 use KeyValueInput::{Append, Get, Put};
-
-/// Each of these methods records `request` as [`call`](Self::call) does.
-impl Client<KeyValue> {
-    /// Records a get. `request` returns `""` for a missing key.
-    pub async fn get<E: Display>(&self, key: &str, request: impl Future<Output = Result<String, E>>) -> Option<String> {
-        self.record(key, Get, request, |value| Some(value.clone())).await
-    }
-
-    /// Records a put.
-    pub async fn put<E: Display>(
-        &self,
-        key: &str,
-        value: &str,
-        request: impl Future<Output = Result<(), E>>,
-    ) -> Option<()> {
-        self.record(key, Put(value.to_owned()), request, |()| None).await
-    }
-
-    /// Records an append.
-    pub async fn append<E: Display>(
-        &self,
-        key: &str,
-        value: &str,
-        request: impl Future<Output = Result<(), E>>,
-    ) -> Option<()> {
-        self.record(key, Append(value.to_owned()), request, |()| None).await
-    }
-}
 
 impl Checker for KeyValue {
     type Input = KeyValueInput;

@@ -1,7 +1,7 @@
 //! Registers with compare-and-set.
 
 use std::collections::BTreeSet;
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
@@ -9,7 +9,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::client::Client;
 use super::linearizable::{self, Numbering, Translation};
 use super::operation::Operation;
 use super::search::{Machine, State};
@@ -61,44 +60,6 @@ pub enum RegisterOutput<V> {
 
 use RegisterInput::{CompareAndSet, Delete, Read, Write};
 use RegisterOutput::{Done, Empty, Mismatch, Value};
-
-/// Each of these methods records `request` as [`call`](Self::call) does.
-impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Registers<V>> {
-    /// Records a read. `request` returns `None` for an empty register.
-    pub async fn read<E: Display>(
-        &self,
-        key: &str,
-        request: impl Future<Output = Result<Option<V>, E>>,
-    ) -> Option<Option<V>> {
-        self.record(key, Read, request, |value| value.clone().map_or(Empty, Value)).await
-    }
-
-    /// Records a write.
-    pub async fn write<E: Display>(
-        &self,
-        key: &str,
-        value: V,
-        request: impl Future<Output = Result<(), E>>,
-    ) -> Option<()> {
-        self.record(key, Write(value), request, |()| Done).await
-    }
-
-    /// Records a delete.
-    pub async fn delete<E: Display>(&self, key: &str, request: impl Future<Output = Result<(), E>>) -> Option<()> {
-        self.record(key, Delete, request, |()| Done).await
-    }
-
-    /// Records a compare-and-set. `request` returns whether the register had the value `old`.
-    pub async fn compare_and_set<E: Display>(
-        &self,
-        key: &str,
-        old: Option<V>,
-        new: V,
-        request: impl Future<Output = Result<bool, E>>,
-    ) -> Option<bool> {
-        self.record(key, CompareAndSet(old, new), request, |matched| if *matched { Done } else { Mismatch }).await
-    }
-}
 
 impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Registers<V> {
     type Input = RegisterInput<V>;

@@ -1,7 +1,7 @@
 //! Sets that must neither lose nor invent elements.
 
 use std::collections::{HashMap, HashSet};
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
@@ -9,7 +9,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::checker::{Budget, Checker, Finding, Op};
-use super::client::Client;
 use super::operation::Operation;
 
 /// How many lost or invented elements a counterexample shows.
@@ -47,28 +46,6 @@ pub enum SetInput<T> {
     Add(T),
     /// Returns all elements.
     Read,
-}
-
-/// Each of these methods records `request` as [`call`](Self::call) does.
-impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Set<T>> {
-    /// Records an add.
-    pub async fn add<E: Display>(
-        &self,
-        key: &str,
-        element: T,
-        request: impl Future<Output = Result<(), E>>,
-    ) -> Option<()> {
-        self.record(key, SetInput::Add(element), request, |()| Vec::new()).await
-    }
-
-    /// Records a read of all elements.
-    pub async fn read<E: Display>(
-        &self,
-        key: &str,
-        request: impl Future<Output = Result<Vec<T>, E>>,
-    ) -> Option<Vec<T>> {
-        self.record(key, SetInput::Read, request, Vec::clone).await
-    }
 }
 
 impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker for Set<T> {

@@ -8,8 +8,8 @@ use std::task::{Context, Poll, Waker};
 use tokio::runtime::Handle;
 
 use crate::diag::panic::{self, RemotePanic};
+use crate::node::awaits;
 use crate::protocol::registry::CallResult;
-use crate::stacks::awaits;
 use crate::util::mutex::Mutex;
 
 pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;

@@ -3,13 +3,12 @@
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
 use super::{debugger, descriptors, halt, input, tunnel};
-use crate::api::owner::PeerEvents;
 use crate::os;
 use crate::protocol::link::blocking::{self, Incoming, Outgoing};
 use crate::protocol::wire::frame::Stream;
@@ -30,7 +29,6 @@ pub(crate) struct Prepared {
     /// The original standard output, if it carries the frames.
     pub(super) frames: Option<OwnedFd>,
     pub(super) input: input::Feeder,
-    pub(super) owner: Arc<dyn PeerEvents>,
     /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
 }
@@ -43,10 +41,10 @@ pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
 ///
 /// Runs before main, so that the program prints nothing on a descriptor that carries frames. If the process cannot
 /// become a node, it prints the reason and exits.
-pub(crate) fn prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> Prepared {
+pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
     begun();
     halt::find_keeper();
-    match try_prepare(args, owner) {
+    match try_prepare(args) {
         Ok(prepared) => {
             debugger::wait(prepared.name());
             prepared
@@ -63,7 +61,7 @@ pub(super) fn fail(why: &str) -> ! {
     std::process::exit(1)
 }
 
-fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
+fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
     descriptors::keep_console()?;
     let mut incoming = Incoming { fd: descriptors::take_input()?, stream: Stream::frames(FRAME_LIMIT) };
     let frame = incoming
@@ -93,7 +91,7 @@ fn try_prepare(args: Vec<OsString>, owner: Arc<dyn PeerEvents>) -> io::Result<Pr
         }
     };
     incoming.stream.set_limit(spec.frame_limit as usize);
-    Ok(Prepared { spec, args, incoming, frames, input, owner, erlang: None })
+    Ok(Prepared { spec, args, incoming, frames, input, erlang: None })
 }
 
 impl Prepared {
@@ -103,7 +101,7 @@ impl Prepared {
 
     /// Connects to the origin unless the connection is standard I/O, and sends the hello.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
-        let Self { spec, args, mut incoming, frames, input, owner, erlang } = self;
+        let Self { spec, args, mut incoming, frames, input, erlang } = self;
         let own_host = if spec.longnames { name::full_host() } else { name::short_host() };
         let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
         let hello = ToOrigin::Hello {
@@ -150,7 +148,7 @@ impl Prepared {
         debug(&spec, "hello said");
         let name = format!("{}@{host}", spec.name);
         name::give(&name);
-        let node = NodeRuntime { spec, name, args, out, owner, input, started: OnceLock::new(), erlang };
+        let node = NodeRuntime { spec, name, args, out, input, started: OnceLock::new(), erlang };
         Ok((node, incoming))
     }
 }

@@ -12,6 +12,7 @@ use crate::protocol::registry::{self, EncodedCall, Handler};
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
 use crate::util::threads;
+use crate::util::timeouts::{Deadline, STOPPED};
 use crate::util::truncate;
 
 /// An upper bound on the size of a reply header, in bytes.
@@ -123,6 +124,11 @@ fn start(
 /// Returns an encoded list of where each async function is waiting. This polls user code.
 pub(super) fn places() -> Vec<u8> {
     codec::encoded(&async_runtime::started().map(|runtime| async_call::places(runtime.handle())).unwrap_or_default())
+}
+
+/// Encodes copies of the stacks of all other threads, for an origin that cannot trace this process.
+pub(super) fn stacks() -> Vec<u8> {
+    os::copy_process(Deadline::after(STOPPED)).map(|copy| codec::encoded(&copy)).unwrap_or_default()
 }
 
 /// Queues the reply. Returns false if the caller must flush it at once.

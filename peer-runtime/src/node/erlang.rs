@@ -13,7 +13,6 @@ use super::erlang_origin::{ErlangOrigin, Joins, console};
 use super::runtime::{self, NodeRuntime};
 use super::{descriptors, halt, input, tunnel};
 use crate::api::mailbox::Target;
-use crate::api::owner::PeerEvents;
 use crate::diag::panic;
 use crate::distribution;
 use crate::os::processes;
@@ -112,7 +111,7 @@ extern "C" fn finish(status: c_int, _: *mut c_void) {
 }
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
-pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn PeerEvents>) -> Option<Prepared> {
+pub(crate) fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
     let found = Arguments::find(args)?;
     if !is_child_of_erlang() {
         return None;
@@ -129,7 +128,7 @@ pub(crate) fn prepare(args: &[OsString], start: &Start, owner: fn() -> Arc<dyn P
             os::set_variable(start, name.as_ref(), value.as_ref());
         }
     }
-    Some(try_prepare(found, settings, owner()).unwrap_or_else(|error| boot::fail(&error.to_string())))
+    Some(try_prepare(found, settings).unwrap_or_else(|error| boot::fail(&error.to_string())))
 }
 
 /// Whether an Erlang node started this process, directly or through a shell. The arguments alone do not prove this,
@@ -145,7 +144,7 @@ fn is_child_of_erlang() -> bool {
     setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem)) == Some(true)
 }
 
-fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEvents>) -> io::Result<Prepared> {
+fn try_prepare(arguments: Arguments, settings: Settings) -> io::Result<Prepared> {
     let Arguments { connect, args, control, .. } = arguments;
     let full_name = settings.name(control.as_ref().map(|origin| origin.node.as_str())).map_err(io::Error::other)?;
     let mut stdin = descriptors::take_input()?;
@@ -187,5 +186,5 @@ fn try_prepare(arguments: Arguments, settings: Settings, owner: Arc<dyn PeerEven
         debug: false,
         directory: None,
     };
-    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), owner, erlang: Some(erlang) })
+    Ok(Prepared { spec, args, incoming, frames, input: input::Feeder::closed(), erlang: Some(erlang) })
 }

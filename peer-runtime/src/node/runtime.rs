@@ -1,13 +1,12 @@
 //! This process as a node: its boot specification, its connection, and what it sends to its origin.
 
 use std::ffi::OsString;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use super::erlang_origin::ErlangOrigin;
 use super::input::Feeder;
 use crate::api::codec::Encoding;
 use crate::api::mailbox::Message;
-use crate::api::owner::PeerEvents;
 use crate::protocol::link::blocking::Outgoing;
 use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
 
@@ -16,7 +15,6 @@ pub(super) struct NodeRuntime {
     pub(super) name: String,
     pub(super) args: Vec<OsString>,
     pub(super) out: Outgoing,
-    pub(super) owner: Arc<dyn PeerEvents>,
     pub(super) input: Feeder,
     pub(super) started: OnceLock<()>,
     /// Set if the origin is an Erlang node.

@@ -9,15 +9,13 @@ use std::thread;
 use super::boot::{self, Prepared};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
-use super::{barrier, call, descriptors, erlang, halt};
+use super::{barrier, call, descriptors, erlang, halt, route};
 use crate::api::mailbox::Message;
-use crate::api::owner::PeerEvent;
 use crate::diag::panic::{self, PanicOutput};
 use crate::os;
 use crate::protocol::link::blocking::Incoming;
 use crate::protocol::wire::frame::Item;
 use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
-use crate::stacks;
 use crate::util::buffers;
 use crate::util::threads;
 
@@ -146,7 +144,7 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         _ if erlang::intercept(node, &message, payload) => {}
         ToPeer::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
-            node.owner.event(&node.name, PeerEvent::Message(message));
+            route::note_if_dropped(route::deliver(route::root(), message));
         }
         // Ignore the halt if a crash is pending. The crash ends the node, once this thread has read the origin's answer
         // to the crash notice.
@@ -173,7 +171,7 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             let location = location.to_owned();
             call::send_result(node, seq, move || vec![0; usize::from(panic::is_caught(&location))]);
         }
-        ToPeer::Stacks { seq } => call::send_result(node, seq, stacks::copied),
+        ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
         ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
         // A second boot specification and an unrequested reply have no effect. `serve` runs calls.

@@ -5,13 +5,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use super::incarnation::Incarnation;
 use crate::api::ip;
 use crate::api::options::{Exec, ReadyCondition, Server, StartOptions, abstract_name};
+use crate::api::peer_ip;
 use crate::diag::error::{Error, ErrorKind};
 use crate::process::host::HostConnection;
 use crate::util::name;
 
 pub(super) fn ip(peer: &Incarnation) -> IpAddr {
     // The error can be ignored here, because an invalid address has already made the start of the peer fail.
-    let chosen = ip::of_peer(&peer.identity.options).ok().flatten();
+    let chosen = peer_ip::of_peer(&peer.identity.options).ok().flatten();
     chosen.or_else(|| Some(peer.process.host_address()?.ip)).unwrap_or_else(ip::own)
 }
 
@@ -65,7 +66,7 @@ pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection
         Error::option("ready", &ready, problem)
             .hint("use `Ready::Line`, or a `Ready::Probe`, which runs where the peer runs")
     };
-    let chosen = ip::of_peer(options).ok().flatten();
+    let chosen = peer_ip::of_peer(options).ok().flatten();
     // Returns the address of the peer, or `None` if the peer uses the network of this machine.
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),

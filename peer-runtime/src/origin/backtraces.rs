@@ -10,6 +10,7 @@ use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
 use crate::api::codec;
 use crate::diag::panic::RemotePanic;
+use crate::os::stack_copy::ProcessCopy;
 use crate::protocol::wire::message::{self, ToPeer};
 use crate::util::io_thread;
 use crate::util::threads;
@@ -40,9 +41,9 @@ pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, Str
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 
-/// Asks for the stacks of all threads, as [`stacks::copied`](crate::stacks::copied) returns them.
-pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Vec<u8> {
-    ask(peer, deadline, &|seq| ToPeer::Stacks { seq })
+/// Asks for the stacks of all threads, which the node copies itself.
+pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessCopy> {
+    codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
 }
 
 /// Asks the peer whether its program has caught the most recent panic at this source location.

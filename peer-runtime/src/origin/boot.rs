@@ -32,8 +32,9 @@ use super::resolve;
 use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::api::owner::PeerEvent;
+use crate::diag::boot::{BootFailure, HostFailure, SpawnProblem};
 use crate::diag::caveat::{Caveat, Doubt};
-use crate::diag::error::{BootFailure, Error, ErrorKind, HostFailure, Operation, SpawnProblem};
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::diag::reason::Reason;
 use crate::net;
 use crate::os;
@@ -260,14 +261,14 @@ pub(super) async fn begin(
 }
 
 fn host_failed(failure: HostFailure) -> Error {
-    Error::boot_failed(BootFailure::Host(failure))
+    BootFailure::Host(failure).into_error()
 }
 
 fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error> {
     Listener::bind(connection).map_err(|error| {
         if name::is_short(&error) {
             let problem = SpawnProblem::Listen(error.to_string());
-            return Error::boot_failed(BootFailure::Spawn(problem)).on(node);
+            return BootFailure::Spawn(problem).into_error().on(node);
         }
         Error::option("connection", format!("{connection:?}"), error)
             .hint("write `Connection::Tcp(0)` to use a free port")
@@ -305,7 +306,7 @@ async fn spawn(
     spawned.map_err(|error| match (error.kind(), host) {
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
         (_, Some(host)) => host_failed(host.failure(program, &error)).on(node),
-        (_, None) => Error::boot_failed(BootFailure::Spawn(SpawnProblem::execute(option, program, &error))).on(node),
+        (_, None) => BootFailure::Spawn(SpawnProblem::execute(option, program, &error)).into_error().on(node),
     })
 }
 

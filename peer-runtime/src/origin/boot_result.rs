@@ -10,7 +10,8 @@ use super::kind::PeerKind;
 use super::readiness::Readiness;
 use crate::api::options::BootNotify;
 use crate::api::verdict::Ending;
-use crate::diag::error::{BootFailure, BootPhase, Error};
+use crate::diag::boot::{BootFailure, BootPhase};
+use crate::diag::error::Error;
 use crate::diag::reason::Reason;
 use crate::process::launch;
 use crate::util::cargo;
@@ -44,7 +45,7 @@ impl BootWaiter {
             command_line: command_line(peer),
             outdated: cargo::outdated(&peer.identity.command_line),
         };
-        let error = Error::boot_failed(failure).on(peer.identity.node()).output(peer.console.last_lines());
+        let error = failure.into_error().on(peer.identity.node()).output(peer.console.last_lines());
         self.send(peer, Err(error));
     }
 

@@ -6,6 +6,7 @@ use super::handle::LaunchSpec;
 use super::location::Location;
 use crate::api::ip;
 use crate::api::options::{Exec, Host, Launcher, StartOptions};
+use crate::api::peer_ip;
 use crate::diag::error::{Error, ErrorKind};
 
 /// Completes the options of a restart with the peer's original options that persist across restarts.
@@ -84,7 +85,7 @@ fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
 }
 
 fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    if ip::of_peer(new).map_err(Error::bad_option)? == ip::of_peer(now).map_err(Error::bad_option)? {
+    if peer_ip::of_peer(new).map_err(Error::bad_option)? == peer_ip::of_peer(now).map_err(Error::bad_option)? {
         return Ok(());
     }
     Err(cannot_change("env", ip::VARIABLE, "a restart cannot change the address of the peer"))

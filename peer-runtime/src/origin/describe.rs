@@ -16,6 +16,7 @@ use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
 use crate::diag::node_id::NodeId;
 use crate::diag::state::PeerState;
+use crate::os::stack_copy::ProcessCopy;
 use crate::util::sanitize;
 use crate::util::timeouts::{self, Deadline};
 
@@ -104,7 +105,7 @@ impl Snapshot {
     }
 
     /// Asks the peer for the stacks of its threads.
-    pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Vec<u8> {
+    pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Option<ProcessCopy> {
         backtraces::stacks(&self.peer, deadline)
     }
 

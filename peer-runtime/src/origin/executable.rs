@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::incarnation::Incarnation;
 use crate::os::processes;
-use crate::process::launch::MAIN;
+use crate::protocol::wire::MAIN;
 use crate::util::timeouts::Deadline;
 
 /// How long the origin waits after spawning an executable before it checks whether the executable can become a node.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::last_output::Tail;
-use crate::diag::panic::printed_location;
+use crate::diag::foreign::printed_panic::printed_location;
 use crate::util::bounded_log::BoundedLog;
 
 /// Number of bytes of recent output that are kept for each process.

@@ -8,7 +8,8 @@ use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
 use crate::api::options::StartOptions;
-use crate::diag::error::{BootFailure, Error};
+use crate::diag::boot::BootFailure;
+use crate::diag::error::Error;
 use crate::process::host::HostConnection;
 use crate::util::files::{self, CopiedFile, Placed};
 use crate::util::mutex::Mutex;
@@ -73,10 +74,9 @@ pub(super) async fn copy(
         list(options)?.into_iter().map(only_new).collect::<Arc<[_]>>()
     };
     let placed = match host {
-        Some(host) => host
-            .copy_files(&files, directory)
-            .await
-            .map_err(|failure| Error::boot_failed(BootFailure::Host(failure)))?,
+        Some(host) => {
+            host.copy_files(&files, directory).await.map_err(|failure| BootFailure::Host(failure).into_error())?
+        }
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
             // Copy off the I/O thread, because the files may be large.

@@ -21,11 +21,13 @@ mod namespaces;
 pub(crate) mod network;
 mod orphans;
 mod own_process;
+mod own_stack;
 mod ports;
 #[cfg(feature = "faults")]
 pub(crate) mod seccomp;
 mod short_path;
 mod signals;
+mod snapshot;
 mod spawned_threads;
 mod tcp_owner;
 mod tcp_table;
@@ -51,9 +53,11 @@ pub(crate) use machine::{available_memory, awaits_crash_signal, core_pattern, is
 pub(crate) use main_thread::MainThread;
 pub(crate) use orphans::{Orphans, dies_with_parent, has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
 pub(crate) use own_process::{allow_debugger, at_exit_with, set_process_name, set_session_priority};
+pub(crate) use own_stack::{copy_own_stack, copy_process, copy_stack, thread_id};
 pub(crate) use ports::{default_interface, ephemeral_ports, is_listed_for_udp, network_identity, reserved_ports};
 pub(crate) use short_path::ShortPath;
 pub(crate) use signals::{SignalFd, block_signals, close_from};
+pub(crate) use snapshot::Snapshot;
 pub(crate) use spawned_threads::report_stack_overflow;
 pub(crate) use tcp_owner::is_connected_to;
 #[cfg(stacks)]

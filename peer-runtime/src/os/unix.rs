@@ -5,7 +5,6 @@ mod build_id;
 mod children;
 pub(crate) mod crash_notice;
 mod descriptors;
-pub(crate) mod elf;
 mod exit;
 #[cfg(feature = "test")]
 pub(crate) mod limits;
@@ -14,6 +13,7 @@ pub(crate) mod process_tag;
 mod search;
 pub(crate) mod secure_dir;
 mod signals;
+pub(crate) mod stack_copy;
 mod start;
 #[cfg(feature = "harness")]
 mod terminate;

@@ -10,7 +10,6 @@ use tokio::sync::Semaphore;
 use crate::protocol::wire::keeper::Spawn;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
 
-mod crash_watch;
 mod descriptors;
 mod handle;
 mod keeper;
@@ -18,8 +17,9 @@ mod keeper_socket;
 mod memory;
 mod replace;
 mod request;
+mod tracing;
 
-use crash_watch::Tracing;
+use crate::stacks::Tracing;
 pub(crate) use handle::{Process, ProcessKeeper};
 use keeper::Keeper;
 #[cfg(feature = "harness")]
@@ -85,7 +85,7 @@ async fn spawn_once(request: &SpawnRequest, name: Option<&str>, role: Role) -> i
 
 async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
     let (theirs, (stdin, frames, console)) = descriptors::make(request)?;
-    let tracing = name.map(|_| Tracing::of(request, role == Role::Relayed));
+    let tracing = name.map(|_| tracing::choose(request, role == Role::Relayed));
     let is_held = tracing == Some(Tracing::Lasting);
     let tag = keeper.free_tag();
     let process = tokio::select! {

@@ -25,14 +25,10 @@ use crate::api::options::{Connection, Exec, StartOptions};
 use crate::diag::error::Error;
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest};
+use crate::protocol::wire::{MAIN, SELF};
 use crate::util::name;
 
-/// The argument that makes a process run as a node instead of running its `main`.
-pub(crate) const SELF: &str = "--peer-node=1:self";
-/// The argument that makes a process run as a node in addition to running its `main`.
-pub(crate) const MAIN: &str = "--peer-node=1:main";
-
-/// The name of the `--peer-node` flag, as it appears in the error messages of programs that do not recognize it.
+/// The name of the argument that makes a process a node, as programs that do not know it print it.
 pub(crate) const FLAG: &str = "peer-node";
 
 /// The name of the folder with the programs that were built from other releases.

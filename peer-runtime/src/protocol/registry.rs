@@ -14,13 +14,8 @@ pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_senda
 const SIMILAR: &str = "; similar: ";
 
 /// Every `#[remote]` function that is linked into this executable.
-#[cfg(not(test))]
 #[linkme::distributed_slice]
 pub static REMOTE_FUNCTIONS: [RemoteFunction];
-
-/// Empty in the unit tests: they link this crate twice, once through `peer`, and a link-time table can exist only once.
-#[cfg(test)]
-pub static REMOTE_FUNCTIONS: [RemoteFunction; 0] = [];
 
 /// The remote functions that this crate itself defines. The link-time table holds only entries that macros generate.
 static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();

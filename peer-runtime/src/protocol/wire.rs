@@ -21,6 +21,11 @@ mod pinned;
 #[cfg(hosts)]
 pub(crate) mod relay;
 
+/// The argument that makes a process run as a node instead of running its `main`.
+pub(crate) const SELF: &str = "--peer-node=1:self";
+/// The argument that makes a process run as a node in addition to running its `main`.
+pub(crate) const MAIN: &str = "--peer-node=1:main";
+
 /// The bytes that a peer sends before its first frame.
 pub(crate) const MAGIC: &[u8; 12] = b"\0\xffpeer-1\xfe\r\n\0";
 /// The version of the protocol. Increase it when the other side would misunderstand a change.

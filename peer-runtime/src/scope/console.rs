@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::printed_panics::{PrintedPanic, PrintedPanics};
+use crate::node::extension::NOTE;
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
 use crate::util::mutex::Mutex;
@@ -20,8 +21,6 @@ pub(crate) type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 const KEPT: usize = 16 << 20;
 /// The memory overhead of a logged line: its log entry, plus the allocator's overhead for two strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
-/// The prefix of the lines that this crate writes.
-const NOTE: &str = "[peer] ";
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
 

@@ -1,24 +1,18 @@
 //! The scope of the calling thread, and the functions that use it.
 
-use std::borrow::Borrow;
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::OnceLock;
 
-use serde::Serialize;
-
 use super::handle::Scope;
-use super::route;
-use crate::api::barrier::Barrier;
-use crate::api::codec::Encoding;
-use crate::api::mailbox::{Address, Mailbox, Message, ROOT, Target};
+use crate::api::barrier::BarrierGate;
+use crate::api::mailbox::Mailboxes;
 use crate::api::options::StartOptions;
 use crate::api::owner::{PeerEvent, PeerEvents};
 use crate::diag::error::{Error, ErrorKind};
 use crate::node;
 use crate::origin::Start;
-use crate::os;
 use crate::os::thread::Mark;
 
 thread_local! {
@@ -180,64 +174,6 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
     }
 }
 
-/// Opens the mailbox `name` of the current scope or, in a node, of the node.
-///
-/// ```
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let inbox = peer::mailbox::<u32>("inbox");
-/// inbox.address().send(7);
-/// assert_eq!(inbox.recv().await?, 7);
-/// # Ok(()) }
-/// ```
-pub fn mailbox<T>(name: &str) -> Mailbox<T> {
-    scope_or_root().0.mailboxes.open(name)
-}
-
-/// Waits at the barrier `name` until all participants have arrived. A test or a program waits for all of its nodes. A
-/// node waits for its origin, and for the other nodes in its origin's scope.
-///
-/// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
-/// peers with [`Peer::barrier`](crate::Peer::barrier).
-///
-/// # Errors
-/// See [`Barrier`]; `is_noscope` on a thread of a test executable that belongs to no test; `is_bad_option` for a name
-/// that is empty, or longer than 256 bytes.
-///
-/// ```no_run
-/// use peer::prelude::*;
-/// # fn bulk_load(_shard: usize) {}
-/// # fn rows() -> u64 { 3_000 }
-/// #[remote]
-/// async fn load(shard: usize) -> Result<u64, String> {
-///     bulk_load(shard);
-///     peer::barrier("loaded").await.map_err(|error| error.to_string())?;
-///     Ok(rows()) // of all shards
-/// }
-///
-/// #[peer_test(nodes = 3)]
-/// async fn all_see_all_rows(nodes: Nodes) -> peer::Result {
-///     let load = |(shard, node): (usize, &Peer)| tokio::spawn(node.call(load, (shard,)));
-///     let loads: Vec<_> = nodes.iter().enumerate().map(load).collect();
-///     peer::barrier("loaded").await?;
-///     for load in loads {
-///         assert_eq!(load.await??, Ok(3_000));
-///     }
-///     Ok(())
-/// }
-/// # fn main() {}
-/// ```
-pub fn barrier(name: &str) -> Barrier {
-    // On a thread of a test, the barrier belongs to that test, even if this process is also a node.
-    let gate = match entered().filter(Scope::is_test) {
-        Some(test) => Ok(Arc::new(test) as _),
-        None => match node::gate() {
-            Some(gate) => Ok(gate),
-            None => checked(&format!("barrier `{name}`")).map(|scope| Arc::new(scope) as _),
-        },
-    };
-    Barrier::new(name, gate)
-}
-
 /// Returns the private directory of the current scope, for files of the test. Only this user can enter it. It
 /// corresponds to Common Test's `priv_dir`.
 ///
@@ -304,30 +240,27 @@ pub fn free_port() -> Result<u16, Error> {
     checked("free_port")?.resources().ports.lease()
 }
 
-/// Sends `message` to the mailbox `name` in the root scope of a node that runs this build. If the message is dropped,
-/// the console says so.
-pub(crate) fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
-    let to = Target::Address { home, table: ROOT, name: name.to_owned() };
-    send(Message::new(to, Encoding::Postcard, message));
-}
-
-fn send(message: Result<Message, String>) {
-    if let Err(why) = message.and_then(|message| route::send(message, true)) {
-        scope_or_root().event(&node::name(), PeerEvent::Note(&why));
-    }
-}
-
-impl<T: Serialize> Address<T> {
-    /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its origin, or in another
-    /// peer of that origin. If the message is dropped, the console says so.
-    ///
-    /// See [`Mailbox`](crate::Mailbox) for an example.
-    pub fn send(&self, message: impl Borrow<T>) {
-        send(Message::new(self.target(), self.encoding(os::build_id()), message.borrow()));
-    }
-}
-
 /// The test that the calling thread belongs to; `None` if the thread's locals are destroyed.
 pub(super) fn test() -> Option<Scope> {
     entered().filter(Scope::is_test)
+}
+
+/// Returns the mailboxes of the calling thread's scope.
+pub(crate) fn mailboxes() -> Arc<Mailboxes> {
+    Arc::clone(&scope_or_root().0.mailboxes)
+}
+
+/// Writes a remark of `peer` to the console of the calling thread's scope.
+pub(crate) fn note(text: &str) {
+    scope_or_root().event(&node::name(), PeerEvent::Note(text));
+}
+
+/// Chooses where the calling thread arrives at the barrier `name`. In a node, `origin` leads to the node's origin.
+pub(crate) fn barrier_gate(name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
+    // On a thread of a test, the barrier belongs to that test, even if this process is also a node.
+    match (test(), origin) {
+        (Some(test), _) => Ok(Arc::new(test)),
+        (None, Some(origin)) => Ok(origin),
+        (None, None) => Ok(Arc::new(checked(&format!("barrier `{name}`"))?)),
+    }
 }

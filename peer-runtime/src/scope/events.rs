@@ -26,7 +26,7 @@ impl PeerEvents for Scope {
             PeerEvent::Note(text) => self.0.console.note(name, text),
             PeerEvent::Fault(text) => self.0.console.fault(name, text),
             PeerEvent::Message(message) => {
-                if let Err(why) = route::deliver(&self.0.mailboxes, message) {
+                if let Err(why) = crate::node::route::deliver(&self.0.mailboxes, message) {
                     self.0.console.note(name, &why);
                 }
             }

@@ -14,7 +14,7 @@ use super::lane::Lane;
 use super::panics::Panics;
 use super::peers::Peers;
 use super::printed_panics::PrintedPanic;
-use super::{program, route};
+use super::program;
 use crate::api::mailbox::Mailboxes;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
@@ -98,7 +98,7 @@ pub(super) struct Shared {
 
 impl Scope {
     pub(super) fn of_program() -> Self {
-        let mailboxes = Arc::clone(route::root());
+        let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
         let (console, resources) = (Console::of_program(), Resources::new(None));
         Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new())
@@ -108,7 +108,7 @@ impl Scope {
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
     pub(crate) fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name));
-        Self::new(name, route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
+        Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
     }
 
     fn new(

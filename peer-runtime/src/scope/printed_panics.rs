@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Instant;
 
-use crate::diag::panic::printed_location;
+use crate::diag::foreign::printed_panic::printed_location;
 use crate::util::truncate;
 
 /// The maximum number of panics kept. A peer that catches its panics can print any number of them.

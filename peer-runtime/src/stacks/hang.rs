@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::trace::Trace;
 use crate::diag::node_id::NodeId;
+use crate::diag::trace::Trace;
 
 /// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
 #[derive(Clone, Debug, Default)]

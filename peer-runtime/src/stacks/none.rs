@@ -7,12 +7,13 @@ use super::view::{Functions, NodeStacks};
 use crate::diag::crash_report::CrashReport;
 use crate::diag::node_id::NodeId;
 use crate::os::crash_notice::CrashNotice;
+use crate::os::stack_copy::ProcessCopy;
 
 #[derive(Clone, Default)]
 pub(crate) struct Stacks;
 
 impl Stacks {
-    pub(crate) fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Vec<u8>) -> Self {
+    pub(crate) fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         Self
     }
 
@@ -49,28 +50,12 @@ impl Stacks {
     }
 }
 
-pub(crate) fn copied() -> Vec<u8> {
-    Vec::new()
-}
-
 pub(crate) fn of_crash(_: u32, _: CrashNotice) -> Option<()> {
     None
 }
 
 pub(crate) fn describe((): &()) -> CrashReport {
     CrashReport::default()
-}
-
-pub(crate) struct OwnStack;
-
-impl OwnStack {
-    pub(crate) fn take() -> Self {
-        Self
-    }
-
-    pub(crate) fn path(self) -> Option<String> {
-        None
-    }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -19,7 +19,6 @@ mod missing;
 mod module;
 mod movement;
 mod names;
-mod place;
 mod progress;
 mod requests;
 mod running;
@@ -41,19 +40,19 @@ pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 use progress::Baseline;
 pub(crate) use sample::Sample;
-use sample::{Copied, ThreadSample};
 use sampled::{Node, Sampled};
 pub(crate) use unanswered::Watch;
 
 use super::hang::Hang;
 use super::view::{Functions, NodeStacks};
-use crate::api::codec;
 use crate::diag::crash_report::CrashReport;
 use crate::diag::location::Location;
 use crate::diag::node_id::NodeId;
+use crate::diag::place;
 use crate::diag::stack_frame::StackFrame;
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
+use crate::os::stack_copy::{ProcessCopy, ThreadSample};
 use crate::util::timeouts::{Deadline, STOPPED};
 
 /// How long the origin may spend reading the tasks of all nodes after a test fails. The limit fits within the grace
@@ -65,17 +64,16 @@ const TASK_SCAN: Duration = Duration::from_secs(6);
 pub(crate) struct Stacks(Arc<Sampled>);
 
 impl Stacks {
-    /// Samples the processes of these nodes. A node has a pid if it runs on this machine. If a node has no pid, or the
-    /// kernel refuses to trace it, `ask` fetches the node's own [`copied`] stacks. Nodes that do not answer that
-    /// request are left out.
-    pub(crate) fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Vec<u8>) -> Self {
+    /// Samples the processes of these nodes, which have a pid if they run on this machine. For one that does not, or that
+    /// the kernel refuses to trace, `ask` returns the copy that the node has made of itself. Leaves out the nodes that do not answer either.
+    pub(crate) fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
         let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
             let baseline =
                 pid.filter(|_| traced.is_some()).map(|pid| Baseline::take(pid, &unchanged)).unwrap_or_default();
             let copied = || {
-                let copied: Copied = codec::from_postcard(&ask(&id.name)).ok()?;
+                let copied = ask(&id.name)?;
                 match pid {
                     Some(pid) => Sample::copied(pid, copied.threads).ok(),
                     None => Sample::elsewhere(copied).ok(),
@@ -129,17 +127,6 @@ impl Stacks {
     }
 }
 
-/// Copies and encodes the stacks of all threads in this process except the current one, to send them to the origin.
-pub(crate) fn copied() -> Vec<u8> {
-    let own = os::Inspected::own();
-    let (others, deadline) = (own.threads().filter(|tid| *tid != os::thread_id()), Deadline::after(STOPPED));
-    let mut threads: Vec<_> = others.filter_map(|tid| ThreadSample::of_own(tid, deadline)).collect();
-    let [maps, status, executable] =
-        [own.mappings(), own.status(), own.executable_name()].map(Result::unwrap_or_default);
-    threads.iter_mut().for_each(|thread| thread.trim(&maps));
-    codec::encoded(&Copied { threads, maps, executable, status })
-}
-
 /// Copies the stack of a crashing thread. The crashing process waits for the copy, and then exits.
 pub(crate) fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
     Sample::of_crash(pid, notice).ok()
@@ -163,7 +150,7 @@ pub(crate) struct OwnStack(Option<ThreadSample>);
 
 impl OwnStack {
     pub(crate) fn take() -> Self {
-        Self(ThreadSample::of_this())
+        Self(os::copy_own_stack())
     }
 
     /// Describes the source location of the user code in this stack, and its callers.
@@ -185,7 +172,7 @@ impl OwnThread {
     pub(crate) fn path(self) -> Option<String> {
         place::path(&frames(
             Lines::OfUser,
-            &Sample::copied(std::process::id(), vec![ThreadSample::of_own(self.0, Deadline::after(STOPPED))?]).ok()?,
+            &Sample::copied(std::process::id(), vec![os::copy_stack(self.0, Deadline::after(STOPPED))?]).ok()?,
         )?)
     }
 }

@@ -76,7 +76,6 @@ pub(crate) const NAMES: Duration = Duration::from_secs(8);
 #[cfg(stacks)]
 pub(crate) const PROGRESS: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
-#[cfg(stacks)]
 pub(crate) const STOPPED: Duration = Duration::from_millis(500);
 /// The delay before processes that still run after SIGSTOP are checked again, if the last search found no new process.
 pub(crate) const STOP_POLL: Duration = Duration::from_millis(1);

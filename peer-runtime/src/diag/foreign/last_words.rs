@@ -4,17 +4,12 @@ use std::fmt;
 
 use super::printed_panic::printed_location;
 use crate::diag::location::Location;
+use crate::diag::panic::ABORTING;
 use crate::diag::reason::Reason;
 use crate::util::truncate;
 
 /// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const LONGEST: usize = 300;
-
-/// The messages of the standard library for a panic that aborts the process.
-pub(crate) const ABORTING: [&str; 2] = [IN_CLEANUP, "panic in a function that cannot unwind"];
-
-/// The standard library's abort message for a panic during another panic.
-pub(crate) const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
 /// The messages that the standard libraries of Rust, C and C++ print before they abort a process.
 const ABORTS: [&str; 6] = [

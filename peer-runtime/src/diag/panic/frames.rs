@@ -4,7 +4,7 @@ use std::backtrace::Backtrace;
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use crate::diag::foreign::backtrace::{parse, text};
+use crate::diag::backtrace::{parse, text};
 use crate::diag::stack_frame::StackFrame;
 
 /// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only when the text is

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
+use super::aborting::ABORTING;
 use super::frames::{self, Frames};
 use super::list::{LIST, Listed};
 use super::payload;
 use crate::diag::failure;
-use crate::diag::foreign::last_words::ABORTING;
 use crate::util::mutex::{Condvar, Mutex};
 use crate::util::threads;
 use crate::util::timeouts::BACKTRACE;

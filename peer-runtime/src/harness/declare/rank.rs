@@ -7,7 +7,6 @@ use serde::Serialize;
 
 use crate::api::barrier::Barrier;
 use crate::api::mailbox::Mailbox;
-use crate::scope;
 
 /// Identifies the node that runs the body of a `#[peer_test(nodes = 3, everywhere)]`, and lets the body communicate
 /// with the other nodes. It is the only parameter of such a test. Akka's multi-node tests and sbt's multi-jvm work in
@@ -98,14 +97,14 @@ impl Rank {
     ///
     /// See [`Rank`] for an example.
     pub fn barrier(&self, name: &str) -> Barrier {
-        scope::barrier(name).among_nodes()
+        crate::node::barrier(name).among_nodes()
     }
 
     /// Opens the mailbox `name` of this rank. Other ranks [`send`](Self::send) messages to it.
     ///
     /// See [`Rank`] for an example.
     pub fn mailbox<T>(&self, name: &str) -> Mailbox<T> {
-        scope::mailbox(name)
+        crate::node::route::mailbox(name)
     }
 
     /// Sends `message` to the mailbox `name` of the rank `to`, which may be this rank. The message is queued until it
@@ -122,7 +121,7 @@ impl Rank {
             let size = self.size();
             panic!("rank {to} does not exist: the test has {size} ranks, from 0 to {}", size.saturating_sub(1));
         };
-        scope::send_to_root(*home, name, &message);
+        crate::node::route::send_to_root(*home, name, &message);
     }
 }
 

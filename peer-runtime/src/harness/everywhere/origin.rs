@@ -57,7 +57,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
 
 impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
-        let comments = scope::mailbox::<Comment>(COMMENTS);
+        let comments = crate::node::route::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // Each node has sent its `home` number, which is part of its mailbox addresses, in its hello message.
         let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();

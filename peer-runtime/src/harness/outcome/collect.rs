@@ -9,7 +9,7 @@ use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::error::Error;
 use crate::diag::foreign::client_errors::{self, mentions};
-use crate::diag::foreign::{last_words, places};
+use crate::diag::foreign::places;
 use crate::diag::location::Location;
 use crate::diag::reason::Reason;
 use crate::origin::Snapshot;
@@ -167,12 +167,12 @@ impl Failure<'_> {
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.
 fn is_abort_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref().is_some_and(|message| last_words::ABORTING.contains(&message))
+    panic.message.as_deref().is_some_and(|message| crate::diag::panic::ABORTING.contains(&message))
         || panic.location.contains("core/src/panicking.rs")
 }
 
 /// Whether this panic is the standard library's notice that the preceding panic happened while its thread was already
 /// unwinding.
 fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref() == Some(last_words::IN_CLEANUP)
+    panic.message.as_deref() == Some(crate::diag::panic::IN_CLEANUP)
 }

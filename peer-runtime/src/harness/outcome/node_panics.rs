@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::diag::backtrace::users_location;
+use crate::diag::foreign::logged_panic;
 use crate::diag::foreign::printed_panic;
 use crate::diag::location::Location;
 use crate::diag::panic::{self, LIST, Listed};
@@ -66,7 +68,7 @@ impl NodePanics {
                     numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
                 {
                     let root = cargo::workspace_root().unwrap_or_default();
-                    let caller = panic::users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
+                    let caller = users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
                     all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
                 }
             }
@@ -101,7 +103,7 @@ impl NodePanics {
         let backtrace = printed_panic::lines_behind(lines, location);
         let asked =
             self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
-        let caller = asked.or_else(|| panic::users_location(&backtrace, stacks.root(node).unwrap_or_default()));
+        let caller = asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
         let has_backtrace = printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
         Caller {
             lacks_backtrace: caller.is_none() && !has_backtrace,
@@ -130,7 +132,7 @@ fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic>
     let panics = lines.filter_map(move |(at, Line { at: time, node, text, .. })| {
         let next = output[at + 1..].iter().filter(|line| line.node == *node).take(2);
         let (text, next): (_, Vec<_>) = (sanitize::text(text), next.map(|line| sanitize::text(&line.text)).collect());
-        let (location, message) = panic::logged(&text, &next.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+        let (location, message) = logged_panic::logged(&text, &next.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
         Some(PrintedPanic {
             at: since + *time,
             node: node.clone(),

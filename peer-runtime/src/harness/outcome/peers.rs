@@ -82,10 +82,7 @@ impl Peers {
         if !cfg!(stacks) {
             return peers;
         }
-        let ask = |name: &str| {
-            let peer = peers.all().find(|peer| peer.name() == name);
-            peer.map(|peer| peer.copied_stacks(deadline)).unwrap_or_default()
-        };
+        let ask = |name: &str| peers.all().find(|peer| peer.name() == name)?.copied_stacks(deadline);
         let stacks = Stacks::of(peers.all().filter_map(|peer| Some((peer.id(), peer.process()?.1))).collect(), ask);
         // Thread stacks do not show where async functions wait. Asking a node for that runs user code, so do it only on
         // request.

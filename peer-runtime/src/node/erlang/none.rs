@@ -1,9 +1,7 @@
 //! Without the feature `erlang`, this process is never the peer of an Erlang node.
 
 use std::ffi::OsString;
-use std::sync::Arc;
 
-use crate::api::owner::PeerEvents;
 use crate::node::boot::Prepared;
 use crate::node::runtime::NodeRuntime;
 use crate::os::Start;
@@ -11,7 +9,7 @@ use crate::protocol::wire::message::{Function, ToPeer};
 
 pub(crate) fn offer_functions() {}
 
-pub(crate) fn prepare(_: &[OsString], _: &Start, _: fn() -> Arc<dyn PeerEvents>) -> Option<Prepared> {
+pub(crate) fn prepare(_: &[OsString], _: &Start) -> Option<Prepared> {
     None
 }
 

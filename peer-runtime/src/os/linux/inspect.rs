@@ -1,7 +1,6 @@
 //! Reads the registers, memory, threads and sockets of a process, for the `stacks` feature.
 
 mod map;
-mod own_stack;
 mod process;
 mod ptrace;
 mod registers;
@@ -11,10 +10,8 @@ mod thread;
 pub(crate) mod tracer;
 
 pub(crate) use map::map_file;
-pub(crate) use own_stack::{copy_own_stack, copy_stack, thread_id};
 pub(crate) use process::Inspected;
 pub(crate) use ptrace::{Stop, StopCause};
-pub(crate) use registers::Registers;
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
 pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, tcp_counters};
 pub(crate) use thread::{ThreadStatus, read_memory, waiting_at};

@@ -7,6 +7,9 @@ use std::ops::RangeInclusive;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 
+use crate::os::stack_copy::ProcessCopy;
+use crate::util::timeouts::Deadline;
+
 // There are no crash handlers. The exit status still reports a crash.
 
 pub(crate) fn report_stack_overflow() {}
@@ -40,6 +43,10 @@ impl MainThread {
     pub(crate) fn has_waited_since(&self) -> bool {
         true
     }
+}
+
+pub(crate) fn copy_process(_: Deadline) -> Option<ProcessCopy> {
+    None
 }
 
 pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {

@@ -12,12 +12,10 @@ pub(crate) type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *con
 /// stores the arguments. It runs before all constructors without a priority, so that their output reaches the console.
 macro_rules! before_main {
     ($function:path) => {
-        // The unit tests link this crate twice. Only the copy that `peer` depends on registers the hook.
-        #[cfg_attr(test, expect(dead_code, reason = "the unit tests do not put it in the table"))]
-        #[cfg_attr(not(test), used)]
+        #[used]
         #[allow(unsafe_code, reason = "the table of constructors contains functions of exactly this type")]
-        #[cfg_attr(all(not(test), target_os = "linux"), unsafe(link_section = ".init_array.00200"))]
-        #[cfg_attr(all(not(test), target_os = "macos"), unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs"))]
+        #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array.00200"))]
+        #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs"))]
         static BEFORE_MAIN: $crate::os::Constructor = {
             extern "C" fn call(
                 argc: std::ffi::c_int,

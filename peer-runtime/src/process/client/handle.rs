@@ -12,16 +12,16 @@ use std::time::Duration;
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
-use super::crash_watch::{CrashWatch, Tracing};
 use super::memory;
-use crate::api::ip::HostAddress;
 use crate::api::options::Signal;
+use crate::api::peer_ip::HostAddress;
 use crate::diag::crash_report::CrashReport;
 use crate::diag::reason::Reason;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
 use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
+use crate::stacks::{CrashWatch, Tracing};
 use crate::util::io_thread;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::{Deadline, KEEPER_ANSWER};

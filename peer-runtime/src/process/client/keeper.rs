@@ -19,7 +19,7 @@ use tokio::sync::{oneshot, watch};
 use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::spawn_error;
-use crate::diag::error::shortage;
+use crate::diag::boot::shortage;
 use crate::diag::reason::Reason;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};

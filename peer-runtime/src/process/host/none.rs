@@ -5,9 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::api::ip::HostAddress;
 use crate::api::options::StartOptions;
-use crate::diag::error::{HostFailure, HostProblem};
+use crate::api::peer_ip::HostAddress;
+use crate::diag::boot::{HostFailure, HostProblem};
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::{CopiedFile, FetchedFile, Placed};
 

@@ -10,6 +10,7 @@ use rand::rngs::SysRng;
 
 use crate::api::ip;
 use crate::api::options::{Host, Launcher, StartOptions, hosts};
+use crate::api::peer_ip;
 use crate::diag::error::Error;
 use crate::util::setting;
 
@@ -95,7 +96,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
-    ip::of_peer(options).map_err(Error::bad_option)?;
+    peer_ip::of_peer(options).map_err(Error::bad_option)?;
     ip::of_variable().map_err(Error::bad_option)?;
     #[cfg(hosts)]
     if let Some(host) = &options.on {

@@ -10,6 +10,7 @@ use crate::os::Intercept;
 use crate::os::process_tag::ProcessTag;
 pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
 pub(crate) use crate::os::{Exit, Step};
+pub(crate) use crate::stacks::{Condition, Look};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
 pub(crate) const LIMIT: usize = 64 << 20;
@@ -53,28 +54,6 @@ pub(crate) enum ProcessRequest {
     Release,
     /// Checks the process for signs of a crash. Sent only to a relay, which answers with `Examined`.
     Examine(Look),
-}
-
-/// How much a check for a crash may disturb the process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Look {
-    /// Stops only a thread that shows a sign of a crash.
-    Gentle,
-    /// Also briefly stops the running threads of an untraced process. This can interrupt a system call, so use it only
-    /// on a process that is about to be terminated or paused.
-    Thorough,
-}
-
-/// Whether a process that has no exit status yet is healthy, crashing or exiting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Condition {
-    Healthy,
-    /// There is a sign of a crash, but no proof.
-    Suspect,
-    /// A thread runs the handler of this crash signal.
-    InCrashHandler(i32),
-    /// The process is certain to exit.
-    Ending,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

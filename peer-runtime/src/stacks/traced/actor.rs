@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::place;
 use crate::diag::node_id::NodeId;
+use crate::diag::place;
 use crate::diag::stack_frame::StackFrame;
 pub(super) use crate::stacks::hang::WaitKind;
 use crate::stacks::hang::{Link, Party, State};

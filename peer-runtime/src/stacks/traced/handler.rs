@@ -3,10 +3,11 @@
 //! A blocked signal is no proof. Neither is a signal frame on the stack, because the frame stays in memory after the
 //! handler has returned or jumped out. The proof is that unwinding the thread's stack reaches that frame.
 
-use super::sample::{Sample, ThreadSample, end_of_stack};
+use super::sample::Sample;
 use super::unwind;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, Inspected, Registers, SignalFrame, ThreadStatus};
+use crate::os::stack_copy::{Registers, ThreadSample, end_of_stack};
+use crate::os::{self, Inspected, SignalFrame, ThreadStatus};
 
 /// The number of stack bytes that a normal search reads, which is enough for most handlers.
 const USUAL_STACK: usize = 96 << 10;

@@ -43,8 +43,7 @@ impl Inspection {
         let (users, actors): (Vec<&Thread>, Vec<Actor>) =
             threads.iter().filter_map(|it| Some((it, it.actor()?))).unzip();
         let mut node = Self { others: [threads.len() - users.len(), 0], actors, ..Self::default() };
-        let has_runtime =
-            threads.iter().any(|it| it.is_in("tokio::runtime::") && !it.is_in("peer_runtime::util::io_thread"));
+        let has_runtime = threads.iter().any(|it| it.is_in("tokio::runtime::") && !it.is_in_own("util::io_thread"));
         let executable = module::executable(sample);
         if executable.as_ref().is_some_and(|(module, _)| module.lacks_lines(!users.is_empty())) {
             node.note("source lines are missing: build the program with `debug = true` and `strip = false` in its cargo profile");

@@ -1,7 +1,7 @@
 //! Finds the remote functions that a node's threads are running.
 
-use super::place::path;
 use super::thread::Thread;
+use crate::diag::place::path;
 use crate::stacks::view::Functions;
 
 /// Returns the remote functions that a node is running, each as node name, function path and current source location.
@@ -15,7 +15,7 @@ pub(super) fn running<'a>(
     let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;
-        let runs = is_called(function) || thread.is_in("peer_runtime::node::");
+        let runs = is_called(function) || thread.is_in_own("node::");
         Some((node.to_owned(), function.to_owned(), path(&thread.frames).filter(|_| runs)?))
     };
     threads.iter().filter_map(running)

@@ -5,13 +5,12 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::thread;
 
-use serde::{Deserialize, Serialize};
-
 use crate::os::Inspected;
 use crate::os::crash_notice::CrashNotice;
-use crate::os::{self, Registers, tracer};
+use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
+use crate::os::tracer;
 use crate::util::mutex::Mutex;
-use crate::util::timeouts::{Deadline, STOPPED};
+use crate::util::timeouts::STOPPED;
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -37,26 +36,6 @@ pub(crate) struct Sample {
     pub(super) is_here: bool,
 }
 
-/// The stacks and process information that a node collects about itself.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Copied {
-    pub(super) threads: Vec<ThreadSample>,
-    pub(super) maps: String,
-    pub(super) executable: String,
-    pub(super) status: String,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct ThreadSample {
-    /// The thread id, if the thread was sampled by tracing.
-    #[serde(skip)]
-    pub(super) tid: Option<u32>,
-    pub(super) registers: Registers,
-    /// The address of the first byte of `stack`: the stack pointer, or the first address above it that can be read.
-    pub(super) start: u64,
-    pub(super) stack: Vec<u8>,
-}
-
 /// Samples several processes in parallel. The result is `None` for a process that cannot be traced, because it has
 /// exited or the kernel refuses.
 pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
@@ -80,7 +59,7 @@ impl Sample {
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
     /// as this one.
-    pub(super) fn elsewhere(Copied { threads, maps, executable, status }: Copied) -> io::Result<Self> {
+    pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
         let executable = (executable, Inspected::own().executable()?);
         Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
     }
@@ -89,7 +68,7 @@ impl Sample {
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // Reading the memory needs no tracing system call, which some containers forbid.
         let memory = Inspected(pid).memory()?;
-        Self::copied(pid, vec![ThreadSample::read(&memory, Registers::at_crash(registers), STACK)])
+        Self::copied(pid, vec![read_stack(&memory, Registers::at_crash(registers), STACK)])
     }
 
     /// Whether a signal such as SIGSTOP had stopped the process.
@@ -121,8 +100,7 @@ impl Sample {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let (size, was_stopped) = (STACK.min(PROCESS / halt.threads.len().max(1)), halt.was_stopped);
-        let copy =
-            |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..ThreadSample::read(&memory, *at, size) };
+        let copy = |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..read_stack(&memory, *at, size) };
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
         drop(halt);
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
@@ -130,46 +108,14 @@ impl Sample {
     }
 }
 
-impl ThreadSample {
-    /// Copies at most `size` bytes of a stack.
-    fn read(memory: &File, registers: Registers, size: usize) -> Self {
-        let mut stack = vec![0; size];
-        // After a stack overflow, the stack pointer is below the lowest page that can be read.
-        let pages = (0..GUARD).map(|page| registers.sp.next_multiple_of(PAGE) + page * PAGE);
-        let mut starts = std::iter::once(registers.sp).chain(pages);
-        let read = starts.find_map(|start| Some((start, memory.read_at(&mut stack, start).ok()?)));
-        let (start, size) = read.unwrap_or_default();
-        stack.truncate(size);
-        Self { tid: None, registers, start, stack }
-    }
-
-    /// Removes the copied bytes that lie beyond the end of the stack.
-    pub(super) fn trim(&mut self, maps: &str) {
-        if let Some(end) = end_of_stack(maps, self.start) {
-            self.stack.truncate(usize::try_from(end - self.start).unwrap_or(usize::MAX));
-        }
-    }
-
-    /// Copies the stack of this thread.
-    pub(super) fn of_this() -> Option<Self> {
-        let (registers, stack) = os::copy_own_stack()?;
-        Some(Self { tid: None, start: registers.sp, registers, stack })
-    }
-
-    /// Copies the stack of another thread of this process.
-    pub(super) fn of_own(tid: u32, deadline: Deadline) -> Option<Self> {
-        let (registers, stack) = os::copy_stack(tid, deadline)?;
-        Some(Self { tid: None, start: registers.sp, registers, stack })
-    }
-}
-
-/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. After a stack overflow,
-/// the address lies in the guard mapping below the stack.
-pub(super) fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
-    let number = |text| u64::from_str_radix(text, 16).ok();
-    let mappings = maps.lines().filter_map(|line| {
-        let (range, rest) = line.split_once(' ')?;
-        Some((number(range.split_once('-')?.1)?, rest.starts_with('r')))
-    });
-    mappings.skip_while(|(end, _)| *end <= address).find(|(_, is_readable)| *is_readable).map(|(end, _)| end)
+/// Copies at most `size` bytes of a thread's stack from the memory of its process.
+fn read_stack(memory: &File, registers: Registers, size: usize) -> ThreadSample {
+    let mut stack = vec![0; size];
+    // After a stack overflow, the stack pointer is below the lowest readable page.
+    let pages = (0..GUARD).map(|page| registers.sp.next_multiple_of(PAGE) + page * PAGE);
+    let mut starts = std::iter::once(registers.sp).chain(pages);
+    let read = starts.find_map(|start| Some((start, memory.read_at(&mut stack, start).ok()?)));
+    let (start, size) = read.unwrap_or_default();
+    stack.truncate(size);
+    ThreadSample { tid: None, registers, start, stack }
 }

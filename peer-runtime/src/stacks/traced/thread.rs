@@ -1,6 +1,7 @@
 //! A thread, as seen in a sample of its process.
 
 use super::actor::{Actor, Resource, Wait, WaitKind};
+use crate::diag::own_code;
 use crate::diag::stack_frame::StackFrame;
 
 /// A thread of a node.
@@ -49,6 +50,11 @@ impl Thread {
         self.calls.iter().any(|call| call.function.contains(path))
     }
 
+    /// Whether the thread is in a function of this module of `peer`.
+    pub(super) fn is_in_own(&self, module: &str) -> bool {
+        self.calls.iter().any(|call| own_code::mentions(&call.function, module))
+    }
+
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn actor(&self) -> Option<Actor> {
         let (inner, outer) = self.frames.split_at(self.frames.iter().position(StackFrame::is_of_user)?);
@@ -84,7 +90,7 @@ impl Thread {
 
     /// Infers the kind of wait from `callee`, the function that the user code called.
     fn wait_in(&self, callee: &str) -> Option<WaitKind> {
-        let name = super::place::short_name(callee).to_lowercase().replace("blocking_", "");
+        let name = crate::diag::place::short_name(callee).to_lowercase().replace("blocking_", "");
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
         let is_parked = self.futex.is_some();
         let is_contended = self.is_in("_contended") || self.is_in("dashmap::lock");

@@ -9,30 +9,31 @@ use framehop::{
 
 use super::module::{self, code};
 use super::names::Lines;
-use super::sample::{Sample, ThreadSample};
+use super::sample::Sample;
 use super::thread::{Call, Thread};
 use crate::diag::location::Location;
+use crate::diag::own_code;
+use crate::os::stack_copy::ThreadSample;
 
 /// The maximum number of frames that are symbolized per stack. An overflowed stack has many more.
 const FRAMES: usize = 200;
 
 /// The functions in which tokio and this crate park idle threads.
-const PARKED: &[&str] = &[
-    "multi_thread::park::",
-    "blocking::pool::Inner",
-    "peer_runtime::node::lead",
-    "peer_runtime::node::serve::serve_here",
-    "peer_runtime::util::buffers::free_when_idle",
-    "peer_runtime::os::linux::wakeups::Wakeups",
-    "peer_runtime::protocol::link::",
+const PARKED: &[&str] = &["multi_thread::park::", "blocking::pool::Inner"];
+/// The modules and functions of `peer` in which its own idle threads wait.
+const OWN_PARKED: [&str; 7] = [
+    "node::lead",
+    "node::serve::serve_here",
+    "util::buffers::free_when_idle",
+    "os::linux::wakeups::Wakeups",
+    "protocol::link::",
     // These paths occur in servers built with earlier releases of this crate.
-    "peer_runtime::link::",
-    "peer_runtime::node::halt",
+    "link::",
+    "node::halt",
 ];
 
 /// The crates that appear on the stacks of parked threads.
-const LIBRARIES: [&str; 8] =
-    ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::", "peer_runtime::"];
+const LIBRARIES: [&str; 7] = ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::"];
 
 /// A module loaded in a process: the address range of its code, its load base, and the module itself.
 type Loaded = (Range<u64>, u64, &'static module::Module);
@@ -119,12 +120,16 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
 fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
     // The optimizer may inline user code into these functions.
-    let runs = ["tokio::runtime::task::", "peer_runtime::node::call", "core::ops::function"];
+    let runs = ["tokio::runtime::task::", "core::ops::function"];
     let is_library = |call: &Call| {
         !call.function.contains("::")
+            || own_code::starts_with(call.function.trim_start_matches(['<', '&']), "")
             || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
     };
-    calls.iter().all(is_library) && calls.iter().take_while(|call| !has(call, &runs)).any(|call| has(call, PARKED))
+    let is_running = |call: &Call| has(call, &runs) || own_code::mentions(&call.function, "node::call");
+    let is_parked =
+        |call: &Call| has(call, PARKED) || OWN_PARKED.iter().any(|it| own_code::mentions(&call.function, it));
+    calls.iter().all(is_library) && calls.iter().take_while(|call| !is_running(call)).any(is_parked)
 }
 
 /// Unwinds a thread's stack. Returns the code address of each frame, innermost first, with its stack pointer and frame

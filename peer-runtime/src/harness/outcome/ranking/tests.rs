@@ -2,8 +2,8 @@ use super::super::evidence::{Call, Symptom};
 use super::super::first_cause::Class;
 use super::*;
 use crate::diag::location::Location;
+use crate::diag::trace::{Trace, UserFrame};
 use crate::stacks::hang::{Hang, Request, WaitKind};
-use crate::stacks::trace::{Trace, UserFrame};
 
 fn line(line: u32) -> Location {
     Location { file: "kv.rs".into(), line, column: None }

@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 
 use libc::{c_int, c_uint};
 
-use super::registers::Snapshot;
+use super::registers;
 use crate::os::unix::crash_notice::FrameRegisters;
 
 /// The value that a stop at a system call reports instead of a signal number.
@@ -130,7 +130,7 @@ impl Stop {
 
     /// Returns the thread's registers, and whether the thread has called `exit_group` to end its process.
     pub(crate) fn registers(&self) -> Option<(FrameRegisters, bool)> {
-        let snapshot = Snapshot::read(self.tid).ok()?;
+        let snapshot = registers::snapshot(self.tid).ok()?;
         Some((snapshot.frame, snapshot.argument_of(libc::SYS_exit_group).is_some()))
     }
 

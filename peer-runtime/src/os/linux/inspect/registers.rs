@@ -2,78 +2,20 @@
 
 use std::io;
 
-use serde::{Deserialize, Serialize};
-
-use crate::os::linux::crash;
-use crate::os::unix::crash_notice::FrameRegisters;
+use crate::os::Snapshot;
 
 /// `NT_PRSTATUS` of `elf.h`.
 const GENERAL_REGISTERS: usize = 1;
 
-/// The registers that an unwinder needs.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Registers {
-    pub(crate) pc: u64,
-    pub(crate) sp: u64,
-    /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`, `sp`, `fp` on
-    /// aarch64.
-    pub(crate) unwind: [u64; 3],
-    /// The address of the futex on which the thread is blocked, if any.
-    pub(crate) futex: Option<u64>,
-}
-
-impl Registers {
-    /// The inverse of [`at_crash`](Self::at_crash).
-    pub(crate) fn frame(&self) -> FrameRegisters {
-        [self.pc, self.sp, self.unwind[2], if cfg!(target_arch = "aarch64") { self.unwind[0] } else { 0 }]
-    }
-
-    /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
-    pub(crate) fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
-        Self { pc, sp, unwind: [if cfg!(target_arch = "aarch64") { link } else { pc }, sp, frame], futex: None }
-    }
-}
-
-#[derive(Default)]
-pub(super) struct Snapshot {
-    pub(super) frame: FrameRegisters,
-    /// The number and the first argument of the thread's current system call.
-    call: [u64; 2],
-}
-
-impl Snapshot {
-    /// Reads the registers of a stopped thread that the caller traces.
-    pub(super) fn read(tid: u32) -> io::Result<Self> {
-        let all = read_all(tid)?;
-        #[cfg(target_arch = "x86_64")]
-        let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
-        // If the system call will be restarted, the kernel has restored its first argument before the stop.
-        #[cfg(target_arch = "aarch64")]
-        let (frame, call) = ([all.pc, all.sp, all.regs[29], all.regs[30]], [all.regs[8], all.regs[0]]);
-        Ok(Self { frame, call })
-    }
-
-    /// Reads the registers from the context of a signal handler. By then, the kernel has set up an interrupted system
-    /// call to be restarted.
-    pub(super) fn at_signal(context: &libc::ucontext_t) -> Self {
-        #[cfg(target_arch = "x86_64")]
-        let call = [libc::REG_RAX, libc::REG_RDI].map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
-        #[cfg(target_arch = "aarch64")]
-        let call = [8, 0].map(|at| context.uc_mcontext.regs[at]);
-        Self { frame: crash::registers(context), call }
-    }
-
-    /// Returns the first argument of the system call `call`, if the thread is currently in that call.
-    pub(super) fn argument_of(&self, call: libc::c_long) -> Option<u64> {
-        (self.call[0].cast_signed() == call).then_some(self.call[1])
-    }
-
-    pub(super) fn for_unwinding(&self) -> Registers {
-        // Ignore small and negative values: on aarch64, the result of a finished call (a count or an error) replaces
-        // the futex address.
-        let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
-        Registers { futex, ..Registers::at_crash(self.frame) }
-    }
+/// Reads the registers of a stopped thread that the caller traces.
+pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
+    let all = read_all(tid)?;
+    #[cfg(target_arch = "x86_64")]
+    let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
+    // Before the stop, the kernel has restored the first argument of a system call that will be restarted.
+    #[cfg(target_arch = "aarch64")]
+    let (frame, call) = ([all.pc, all.sp, all.regs[29], all.regs[30]], [all.regs[8], all.regs[0]]);
+    Ok(Snapshot { frame, call })
 }
 
 /// The registers of a stopped thread that is in a system call, or has just left one.

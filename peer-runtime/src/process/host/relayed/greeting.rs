@@ -14,7 +14,7 @@ use super::launcher::{KEPT, LauncherProcess, Said};
 use super::portable;
 use super::upload::Upload;
 use crate::api::options::Host;
-use crate::diag::error::{HostFailure, HostProblem};
+use crate::diag::boot::{HostFailure, HostProblem};
 use crate::diag::reason::Reason;
 use crate::os;
 use crate::process::launch::{self, Executable, NEEDS};

@@ -3,8 +3,9 @@
 use std::net::IpAddr;
 use std::{env, io};
 
-use crate::api::ip::{self, HostAddress};
+use crate::api::ip;
 use crate::api::options::{Host, Launcher};
+use crate::api::peer_ip::HostAddress;
 use crate::os;
 use crate::protocol::wire::relay::Network;
 use crate::util::name;

@@ -10,7 +10,8 @@ use super::files::Transfer;
 use super::portable;
 use crate::os::loader::{self, LIBRARY_PATH, LOADER};
 use crate::process::client::SpawnRequest;
-use crate::process::launch::{MAIN, RELEASES};
+use crate::process::launch::RELEASES;
+use crate::protocol::wire::MAIN;
 use crate::protocol::wire::relay::RelayHello;
 use crate::util::cargo;
 

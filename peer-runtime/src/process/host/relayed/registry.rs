@@ -11,7 +11,7 @@ use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::api::options::{Host, Launcher, StartOptions};
-use crate::diag::error::HostFailure;
+use crate::diag::boot::HostFailure;
 use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::FetchedFile;

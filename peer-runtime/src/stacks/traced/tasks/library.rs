@@ -32,8 +32,8 @@ const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
 
 /// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function whose async block
 /// is the task that runs it.
-const ASYNC_CALL: &str = "peer_runtime::node::async_call::AsyncCall";
-pub(super) const START_CALL: &str = "peer_runtime::node::call::start::";
+const ASYNC_CALL: &str = "node::async_call::AsyncCall";
+pub(super) const START_CALL: &str = "node::call::start::";
 
 /// The lock types whose waiting threads sleep on a per-thread futex instead of a futex in the lock.
 pub(in crate::stacks::traced) const PARKING_LOCKS: [&str; 2] = ["parking_lot::raw_", "dashmap::lock::RawRwLock"];
@@ -282,7 +282,7 @@ pub(super) fn is_followed(pointer: &Type) -> bool {
     let is_socket = SOCKETS.iter().any(|socket| shared.starts_with(socket));
     unique.iter().any(|start| pointer.name.starts_with(start))
         || is_socket
-        || shared.trim_start_matches("alloc::sync::Arc<").starts_with(ASYNC_CALL)
+        || crate::diag::own_code::starts_with(shared.trim_start_matches("alloc::sync::Arc<"), ASYNC_CALL)
         || shared.starts_with("tokio::io::split::Inner<")
 }
 

@@ -10,6 +10,7 @@ use super::awaits::{self, Code, FIRST_AWAIT};
 use super::entries::Id;
 use super::library::{self, Meaning, Queue};
 use super::types::{Type, Types};
+use crate::diag::own_code;
 use crate::diag::stack_frame::StackFrame;
 use crate::stacks::traced::actor::WaitKind;
 
@@ -84,7 +85,7 @@ impl Plans {
 
     /// Returns whether `task` is the plan of a task that runs a remote function.
     pub(super) fn is_call(&mut self, task: &Plan) -> bool {
-        self.types.get(task.of).name.contains(library::START_CALL)
+        own_code::mentions(&self.types.get(task.of).name, library::START_CALL)
     }
 
     /// Returns the plan for the trait objects whose vtable is at this file address.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use libc::c_int;
 
-use crate::os::linux::inspect::own_stack::thread_id;
+use crate::os::thread_id;
 
 /// The interval at which an alarm repeats. One signal is not enough: it may arrive just before the thread begins to
 /// wait.

@@ -14,7 +14,7 @@ use super::sleeps::Sleep;
 use crate::os::linux::crash::CRASH_SIGNALS;
 use crate::os::linux::inspect::process::Inspected;
 use crate::os::linux::inspect::ptrace::{self, Resume, Stop, StopCause, Waited};
-use crate::os::linux::inspect::registers::{Call, Snapshot};
+use crate::os::linux::inspect::registers::{Call, snapshot};
 use crate::os::linux::inspect::thread::{ThreadStatus, set_of};
 use crate::os::processes::Seen;
 use crate::util::timeouts::Deadline;
@@ -172,7 +172,7 @@ impl Session {
         let stopped =
             || stops.iter().filter_map(|waited| if let Waited::Stopped(stop) = waited { Some(stop) } else { None });
         let was_stopped = stopped().any(|stop| stop.cause == StopCause::JobControl);
-        let registers = |tid: &u32| Some((*tid, Snapshot::read(*tid).ok()?.for_unwinding()));
+        let registers = |tid: &u32| Some((*tid, snapshot(*tid).ok()?.for_unwinding()));
         let threads = request.tids.iter().filter(|tid| !running.contains(tid)).filter_map(registers).collect();
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }

@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use super::alarm::Alarm;
-use crate::os::linux::inspect::registers::Registers;
+use crate::os::stack_copy::Registers;
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::READ;
 

@@ -2,21 +2,21 @@
 
 use crate::diag::location::Location;
 use crate::diag::stack_frame::StackFrame;
-use crate::stacks::trace::{Trace, UserFrame};
+use crate::diag::trace::{Trace, UserFrame};
 
 /// The maximum number of callers that a trace lists.
 const CALLERS: usize = 5;
 
 /// Returns the frames of an overflowed stack, starting at the first recursive call. The calls inside it are skipped,
 /// because they merely happened to hit the limit.
-pub(super) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
+pub(crate) fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
     let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
     &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
 }
 
 /// Extracts the user frames, and the function that the innermost one called. Returns `None` if there are no user
 /// frames.
-pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
+pub(crate) fn trace(frames: &[StackFrame]) -> Option<Trace> {
     let at = frames.iter().position(StackFrame::is_of_user)?;
     // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`, which are uninformative.
     let name = |frame: &StackFrame| {
@@ -35,17 +35,17 @@ pub(super) fn trace(frames: &[StackFrame]) -> Option<Trace> {
 }
 
 /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
-pub(super) fn place(frames: &[StackFrame]) -> Option<String> {
+pub(crate) fn place(frames: &[StackFrame]) -> Option<String> {
     Some(trace(frames)?.place())
 }
 
 /// Like [`place`], with a further line for each caller in the user's code.
-pub(super) fn path(frames: &[StackFrame]) -> Option<String> {
+pub(crate) fn path(frames: &[StackFrame]) -> Option<String> {
     Some(trace(frames)?.path())
 }
 
 /// Shortens a function path to `Type::method`, or to the bare name for a free function.
-pub(super) fn short_name<'a>(function: &'a str) -> String {
+pub(crate) fn short_name<'a>(function: &'a str) -> String {
     // Ignore matches inside generic arguments, which may also contain closures:
     // `block_on<kv::main::{async_block_env#0}>`.
     let before = |function: &'a str, mark| {

@@ -9,12 +9,12 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::sync::Notify;
 
+use super::extension::{self, CapturedStack};
 use crate::os;
-use crate::stacks::OwnStack;
 use crate::util::mutex::Mutex;
 
 /// The stacks captured when a future cloned its waker.
-pub(crate) struct Clones(Vec<OwnStack>);
+pub(crate) struct Clones(Vec<CapturedStack>);
 
 /// The maximum number of stacks captured in one poll.
 const KEPT: usize = 32;
@@ -23,7 +23,7 @@ impl Clones {
     /// Describes where the future waits, including the callers. For a `join!` or a `select!`, describes the first
     /// branch that waits.
     pub(crate) fn path(self) -> Option<String> {
-        self.0.into_iter().find_map(OwnStack::path)
+        self.0.into_iter().find_map(|path| path())
     }
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -
     let cloned = || {
         let mut clones = clones.lock();
         if clones.len() < KEPT {
-            clones.push(OwnStack::take());
+            clones.push(extension::get().capture_stack());
         }
     };
     let polled = os::poll_observed(waker, &cloned, poll);

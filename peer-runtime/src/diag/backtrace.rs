@@ -1,5 +1,6 @@
 //! Reads the backtraces that Rust's standard library prints.
 
+use crate::diag::own_code;
 use crate::diag::stack_frame::StackFrame;
 
 /// The text that is shown instead of a backtrace without function names.
@@ -49,11 +50,12 @@ pub(crate) fn text(backtrace: &str, whole: bool) -> String {
     if whole {
         return backtrace.trim_end().to_owned();
     }
-    let ends = ["peer_runtime::", "__rust_begin_short_backtrace", "tokio::runtime::task::"];
+    let ends = ["__rust_begin_short_backtrace", "tokio::runtime::task::"];
     let after = &frames[last + 1..];
     // Skip the leading library frames, such as those of a panic in `unwrap`.
     let first = after.iter().position(|frame| !is_library(frame[0])).unwrap_or_default();
-    let own = after[first..].iter().take_while(|frame| !ends.iter().any(|end| frame[0].contains(end)));
+    let is_end = |name: &str| own_code::mentions(name, "") || ends.iter().any(|end| name.contains(end));
+    let own = after[first..].iter().take_while(|frame| !is_end(frame[0]));
     let left_out = ["core::ops::function", "<unknown>"];
     let own = own.filter(|frame| !left_out.iter().any(|part| frame[0].contains(part)));
     own.flatten().copied().collect::<Vec<_>>().join("\n")

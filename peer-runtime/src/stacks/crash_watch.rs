@@ -17,4 +17,4 @@ mod tracing;
 pub(crate) use none::CrashWatch;
 #[cfg(stacks)]
 pub(crate) use traced::CrashWatch;
-pub(crate) use tracing::Tracing;
+pub(crate) use tracing::{Condition, Look, Tracing, is_traceable};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::host_failure::HostFailure;
 use super::spawn_problem::SpawnProblem;
+use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::diag::reason::Reason;
 use crate::util::timeouts::display;
 
@@ -53,7 +54,14 @@ pub(crate) enum BootPhase {
 }
 
 impl BootFailure {
-    pub(crate) fn reason(&self) -> Option<&Reason> {
+    /// Converts this failure into the error that the caller of `start` receives.
+    pub(crate) fn into_error(self) -> Error {
+        let kind =
+            ErrorKind::BootFailed { reason: self.reason().cloned(), is_infrastructure: self.is_infrastructure() };
+        self.hint().into_iter().fold(Error::new(kind, Operation::Start, self.to_string()), Error::hint)
+    }
+
+    fn reason(&self) -> Option<&Reason> {
         match self {
             Self::Spawn(_) | Self::Host(_) => None,
             Self::Down { reason, .. } => Some(reason),

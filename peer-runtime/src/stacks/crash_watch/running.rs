@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::observed::Site;
 use crate::os::tracer::Tracer;
 use crate::os::{Stop, StopCause, ThreadStatus};
-use crate::stacks::Handler;
+use crate::stacks::traced::Handler;
 use crate::util::timeouts::LOOK_AT_CRASH;
 
 /// After a handler has returned, the process is assumed for this long to handle faults routinely.

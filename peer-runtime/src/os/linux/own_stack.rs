@@ -1,7 +1,7 @@
 //! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes each thread copy its
 //! own stack.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
 use std::ptr;
@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 
 use libc::{c_int, c_void};
 
-use super::registers::{Registers, Snapshot};
-use crate::os::linux::crash;
+use super::crash;
+use super::snapshot::Snapshot;
+use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
 
@@ -35,9 +36,26 @@ static TID: AtomicU32 = AtomicU32::new(0);
 /// The pending request. The signalled thread claims it by swapping in a null pointer.
 static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 
+/// Copies the stacks of all threads of this process except the calling thread. Omits each thread that has not answered
+/// by the deadline.
+pub(crate) fn copy_process(deadline: Deadline) -> Option<ProcessCopy> {
+    let tasks = fs::read_dir("/proc/self/task").ok()?;
+    let tids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
+    let others = tids.filter(|tid| *tid != thread_id());
+    let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
+    let [maps, status] = ["/proc/self/maps", "/proc/self/status"].map(|it| fs::read_to_string(it).unwrap_or_default());
+    let executable = fs::read_link("/proc/self/exe").unwrap_or_default().to_string_lossy().into_owned();
+    threads.iter_mut().for_each(|thread| thread.trim(&maps));
+    Some(ProcessCopy { threads, maps, executable, status })
+}
+
+fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
+    ThreadSample { tid: None, start: registers.sp, registers, stack }
+}
+
 /// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
 /// not respond before the deadline, because it has exited or blocks the signal.
-pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<(Registers, Vec<u8>)> {
+pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let memory = File::open("/proc/self/mem").ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
     let copy = Copy { registers: Snapshot::default(), stack: vec![0; STACK], memory: descriptor, is_done };
@@ -66,18 +84,18 @@ pub(crate) fn copy_stack(tid: u32, deadline: Deadline) -> Option<(Registers, Vec
             std::thread::yield_now();
         }
         let Copy { registers, stack, .. } = *Box::from_raw(copy);
-        Some((registers.for_unwinding(), stack))
+        Some(sample(registers.for_unwinding(), stack))
     }
 }
 
 /// Returns the registers and the stack of the calling thread.
 #[inline(never)]
-pub(crate) fn copy_own_stack() -> Option<(Registers, Vec<u8>)> {
+pub(crate) fn copy_own_stack() -> Option<ThreadSample> {
     let (memory, mut stack) = (File::open("/proc/self/mem").ok()?, vec![0; STACK]);
     let registers = crash::registers(&crash::own_context());
     let size = memory.read_at(&mut stack, registers[1]).ok()?;
     stack.truncate(size);
-    Some((Registers::at_crash(registers), stack))
+    Some(sample(Registers::at_crash(registers), stack))
 }
 
 unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {

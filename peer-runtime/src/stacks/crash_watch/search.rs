@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::observed::Delivery;
+use super::tracing::Look;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Inspected, ThreadStatus, tracer};
-use crate::protocol::wire::keeper::Look;
-use crate::stacks::{self, InHandler};
+use crate::stacks::traced::{self, InHandler};
 use crate::util::timeouts::{Deadline, STOP_POLL};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.
@@ -99,7 +99,7 @@ impl Search {
     }
 
     fn examine(&self, tid: u32, registers: FrameRegisters) -> InHandler {
-        stacks::in_handler(
+        traced::in_handler(
             tid,
             registers,
             self.handled.get(&tid).map(Delivery::place),

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use crate::diag::crash_report::CrashReport;
 use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::os::{self, Stop, StopCause, ThreadStatus};
-use crate::stacks::{self, Handler, InHandler, Sample};
+use crate::stacks::traced::{self, Handler, InHandler, Sample};
 
 /// A fault within this many bytes of the stack pointer counts as a stack overflow, since it has hit the stack's guard
 /// region.
@@ -94,7 +94,7 @@ impl Observed {
     /// If the thread is inside a crash handler, returns the site where the signal occurred. That is the real crash
     /// site, although the handler itself ends the process with `abort`, `_exit` or `raise`.
     fn site_of_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Site> {
-        match stacks::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place), true) {
+        match traced::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place), true) {
             InHandler::Yes(handler) => Site::of(&handler),
             InHandler::No | InHandler::Unknown => None,
         }
@@ -116,13 +116,13 @@ impl Site {
     fn at(tid: u32, registers: FrameRegisters, fault_address: Option<u64>) -> Option<Self> {
         // Read memory through the thread id instead of the pid. If the main thread has exited, the pid gives no access
         // to the memory.
-        let sample = stacks::of_crash(tid, CrashNotice { registers })?;
+        let sample = traced::of_crash(tid, CrashNotice { registers })?;
         let is_overflow = fault_address.is_some_and(|address| address.abs_diff(registers[1]) < GUARD);
         Some(Self { sample, is_fault: fault_address.is_some(), is_overflow })
     }
 
     /// Builds the crash report. This symbolizes the stack frames, which is slow.
     pub(super) fn report(&self) -> CrashReport {
-        CrashReport { is_overflow: self.is_overflow, ..stacks::describe(&self.sample) }
+        CrashReport { is_overflow: self.is_overflow, ..traced::describe(&self.sample) }
     }
 }

@@ -1,9 +1,9 @@
 //! Without the feature `stacks`, only the exit status shows a crash.
 
 use super::tracing::Tracing;
+use super::tracing::{Condition, Look};
 use crate::diag::crash_report::CrashReport;
 use crate::diag::reason::Reason;
-use crate::protocol::wire::keeper::{Condition, Look};
 
 #[derive(Debug)]
 pub(crate) struct CrashWatch;
