@@ -23,7 +23,13 @@ use proc_macro::TokenStream;
 #[doc = include_str!("docs/remote.md")]
 #[proc_macro_attribute]
 pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    remote::expand(arguments.into(), item.into()).into()
+    remote::expand("peer", arguments.into(), item.into()).into()
+}
+
+#[doc = include_str!("docs/node_remote.md")]
+#[proc_macro_attribute]
+pub fn node_remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
+    remote::expand("peer-node", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/peer_test.md")]

@@ -35,26 +35,32 @@ pub(crate) fn private_of(face: &TokenStream) -> TokenStream {
 /// Returns the path of `peer` in the package being compiled: the `crate` argument if given, and otherwise the name of
 /// the dependency, which may be renamed.
 pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
+    path_of("peer", arguments, errors)
+}
+
+/// Like [`face`], for the package that has exported the macro: `peer` or `peer-node`.
+pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors) -> TokenStream {
+    let library = package.replace('-', "_");
     if let Some(argument) = arguments.get("crate") {
         match syn::parse2(argument.value.clone()).and_then(|path: LitStr| path.parse::<Path>()) {
             Ok(path) => return quote!(#path),
-            Err(_) => errors.at(&argument.value, format!("write the path of `peer`: `{CRATE}`")),
+            Err(_) => errors.at(&argument.value, format!("write the path of `{package}`: `{CRATE}`")),
         }
     }
     let rustc: Vec<String> = std::env::args().collect();
-    let name = dependency(&rustc).unwrap_or_else(|| {
+    let name = dependency(&rustc, &library).unwrap_or_else(|| {
         // Report the error only under rustc. Editors also expand macros, in processes that have no `--extern`
         // arguments.
         if rustc.iter().any(|argument| argument == "--extern") && arguments.get("crate").is_none() {
             errors.add(syn::Error::new(
                 Span::call_site(),
                 format!(
-                    "this package does not depend on `peer`: add the dependency, or write its path, as in \
+                    "this package does not depend on `{package}`: add the dependency, or write its path, as in \
                     `{CRATE}`"
                 ),
             ));
         }
-        "peer"
+        &library
     });
     let name = Ident::new(name, Span::call_site());
     quote!(::#name)
@@ -66,15 +72,15 @@ pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
     (input.next().into_iter().collect(), input.collect())
 }
 
-/// Finds the name that this package gives `peer`, in the arguments of rustc:
+/// Finds the name that this package gives `library`, in the arguments of rustc:
 /// `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
-fn dependency(rustc: &[String]) -> Option<&str> {
+fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
     let mut names = externs.filter_map(|(name, file)| {
         // The crate name may have a prefix of options, as in `priv:name`.
         let name = name.rsplit(':').next()?;
-        let is_peer = file.rsplit('/').next()?.starts_with("libpeer-");
-        (name == "peer" || is_peer).then_some(name)
+        let is_renamed = file.rsplit('/').next()?.starts_with(&format!("lib{library}-"));
+        (name == library || is_renamed).then_some(name)
     });
     names.next()
 }
@@ -137,7 +143,14 @@ mod tests {
             ("metadata=1f", None),
         ] {
             let rustc = ["rustc", "--extern", argument].map(str::to_owned);
-            assert_eq!(dependency(&rustc), name, "{argument}");
+            assert_eq!(dependency(&rustc, "peer"), name, "{argument}");
         }
+    }
+
+    #[test]
+    fn each_package_finds_its_own_dependency() {
+        let rustc = ["--extern", "node=/deps/libpeer_node-1f.rmeta", "--extern", "peer=/deps/libpeer-2e.rmeta"]
+            .map(str::to_owned);
+        assert_eq!([dependency(&rustc, "peer_node"), dependency(&rustc, "peer")], [Some("node"), Some("peer")]);
     }
 }

@@ -13,10 +13,11 @@ use crate::path;
 /// traits.
 const MOST_ARGUMENTS: usize = 12;
 
-pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
+/// `package` is the package that has exported the macro.
+pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let arguments = Arguments::read("#[remote]", arguments, &[path::CRATE, "erlang = \"mydb_admin\""], &mut errors);
-    let import = path::import(&path::face(&arguments, &mut errors));
+    let import = path::import(&path::path_of(package, &arguments, &mut errors));
     let entry = Function::read("#[remote]", item.clone(), &mut errors).map(|function| {
         check(&function, &mut errors);
         entry(&function, &arguments, &import)
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     fn expanded(item: TokenStream) -> String {
-        expand(TokenStream::new(), item).to_string()
+        expand("peer", TokenStream::new(), item).to_string()
     }
 
     #[test]
