@@ -1,11 +1,6 @@
-//! The values that users pass to both origins and nodes: options, mailboxes and barriers.
+//! The start options, the events that a peer reports to its owner, and the verdict on the exit of a peer.
 
-pub(crate) mod barrier;
-pub(crate) mod block_on;
-pub(crate) mod codec;
-pub(crate) mod ip;
 pub(crate) mod look;
-pub(crate) mod mailbox;
 pub(crate) mod observation;
 pub(crate) mod options;
 pub(crate) mod owner;

@@ -39,7 +39,7 @@ pub use terms::terms;
 
 // This target is not in `TARGETS`, because the bounded tests are built without the types that it reads.
 #[cfg(all(fuzzing, stacks))]
-pub use crate::stacks::garbage::tasks;
+pub use peer_inspect::garbage::tasks;
 
 /// A fuzz target. It accepts arbitrary bytes, and returns whether the decoder accepted anything.
 pub type Target = fn(&[u8]) -> bool;

@@ -2,6 +2,7 @@
 //! modules to its left. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test`
 //! supports the tests that libtest runs itself, and `ending` cleans up at process exit.
 
+mod awaits;
 #[cfg(feature = "harness")]
 mod bundle;
 #[cfg(feature = "harness")]

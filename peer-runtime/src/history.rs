@@ -20,29 +20,15 @@
 //! # }
 //! ```
 
-mod checker;
 mod client;
-mod explain;
-pub(crate) mod file;
 mod handle;
-mod key_value;
-mod linearizable;
 mod log;
-mod model;
-mod operation;
-mod registers;
 mod requests;
-mod search;
-mod set;
-mod verdict;
 
-pub use checker::Checker;
 pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::observe;
-pub use key_value::{KeyValue, KeyValueInput};
 pub(crate) use log::{HistoryOwner, Recording};
-pub use model::Model;
-pub use registers::{RegisterInput, RegisterOutput, Registers};
-pub use set::{Set, SetInput};
-pub use verdict::Verdict;
+pub use peer_history::{
+    Checker, KeyValue, KeyValueInput, Model, RegisterInput, RegisterOutput, Registers, Set, SetInput, Verdict,
+};

@@ -3,19 +3,19 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::{Mailboxes, Message};
-use crate::diag::error::Error;
+use peer_node::api::barrier::BarrierGate;
+use peer_node::api::mailbox::{Mailboxes, Message};
+use peer_node::diag::error::Error;
+use peer_node::node::extension::{Extension, PEER_EXTENSIONS};
+#[cfg(feature = "test")]
+use peer_node::protocol::registry;
+
 #[cfg(feature = "test")]
 use crate::harness;
-use crate::node::extension::{Extension, PEER_EXTENSIONS};
 use crate::process::{client, host, keeper};
-#[cfg(feature = "test")]
-use crate::protocol::registry;
 use crate::protocol::wire::keeper::KEEPER;
 use crate::{net, os, scope};
 
-#[allow(unsafe_code, reason = "an entry of a link-time table")]
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
 static RUNTIME: &'static dyn Extension = &Runtime;
 
@@ -63,8 +63,8 @@ impl Extension for Runtime {
 
     /// Unlike the standard library, this reads only the debug information that the captured frames need.
     #[cfg(stacks)]
-    fn capture_stack(&self) -> crate::node::extension::CapturedStack {
-        let stack = crate::stacks::OwnStack::take();
+    fn capture_stack(&self) -> peer_node::node::extension::CapturedStack {
+        let stack = peer_inspect::OwnStack::take();
         Box::new(move || stack.path())
     }
 }

@@ -8,20 +8,11 @@
     allow(dead_code, unused_imports, unreachable_pub, reason = "only these features use some items of this crate")
 )]
 
-#[cfg(not(any(target_os = "linux", target_os = "macos")))]
-compile_error!("among Unix systems, `peer` supports only Linux and macOS");
-
 mod util;
 
 mod os;
 
-#[cfg_attr(not(feature = "erlang"), path = "term/none.rs")]
-mod term;
-
 mod diag;
-
-#[cfg(feature = "erlang")]
-mod distribution;
 
 #[cfg(feature = "faults")]
 pub mod history;
@@ -31,7 +22,6 @@ mod api;
 mod protocol;
 
 mod resources;
-mod stacks;
 
 mod process;
 
@@ -39,7 +29,6 @@ mod net;
 
 mod disk;
 
-pub mod node;
 mod origin;
 
 mod scope;
@@ -58,7 +47,22 @@ pub mod fuzz;
 #[doc(hidden)]
 pub mod private;
 
-pub use api::barrier::Barrier;
+/// Functions for a program that runs as a node: to become a node, to reach the origin, and to stop gracefully.
+///
+/// ```
+/// // The main of a server that can run as a node. Here it does not.
+/// let _node = peer::node::enter();
+/// match peer::node::origin() {
+///     Some(origin) => origin.send("hello", peer::node::name()),
+///     None => assert_eq!(peer::node::args().len(), 0),
+/// }
+/// ```
+pub mod node {
+    pub use peer_node::{
+        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping,
+    };
+}
+
 /// Erlang: its terms, its nodes, and this process as one of them.
 ///
 /// ```
@@ -70,37 +74,26 @@ pub use api::barrier::Barrier;
 #[cfg(feature = "erlang")]
 pub mod erlang {
     pub use crate::api::options::Erlang;
-    pub use crate::diag::error::{Class, Exception};
-    pub use crate::distribution::{
-        Caller, Node, NodeEvent, NodeMonitor, NodeOptions, Process, RemoteCall, Signal, node,
-    };
-    pub use crate::node::erlang::{own_node, raise};
     pub use crate::origin::erlang::Eval;
-    pub use crate::term::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
+    pub use peer_node::erlang::*;
 }
-pub use api::block_on::block_on;
 pub use api::look::Look;
-pub use api::mailbox::{Address, Mailbox, Recipient};
 pub use api::options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
     Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
-pub use diag::error::Error;
-pub use diag::failure::{Failure, Result};
-pub use diag::panic::RemotePanic;
-pub use diag::reason::Reason;
 pub use diag::state::PeerState;
 #[cfg(feature = "test")]
 pub use harness::{Member, Rank, TestStatus, comment, skip};
-pub use node::barrier;
-pub use node::route::mailbox;
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
-pub use protocol::registry::RemoteFn;
+pub use peer_base::util::name::random_name;
+pub use peer_node::{
+    Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
+    block_on, mailbox,
+};
 pub use scope::{Entered, Nodes, Scope, eventually, free_port, priv_dir, scope, start, start_link};
 #[cfg(feature = "test")]
 pub use scope::{TestWriter, test_writer};
-pub use util::name::random_name;
-pub use util::timeouts::UNLIMITED;
 #[cfg(feature = "faults")]
 pub use {
     api::options::Endpoint,

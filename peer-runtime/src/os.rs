@@ -1,11 +1,11 @@
-//! The operating-system boundary: the only unsafe code, and the only code that uses more than POSIX.
+//! The operating-system boundary of this crate: its only unsafe code, and its only code that uses more than POSIX.
 //!
-//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of them. Both build on
-//! the modules `unix`, `processes` and `image`. Only `processes` and `image` contain macOS-specific files.
+//! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
-mod image;
-pub(crate) mod processes;
+pub(crate) use peer_base::os::*;
+
+mod functions;
 
 mod unix;
 pub(crate) use unix::*;
@@ -19,6 +19,5 @@ mod portable;
 #[cfg(not(linux_backend))]
 pub(crate) use portable::*;
 
-pub(crate) mod byte_vec;
 pub(crate) mod thread;
 pub(crate) mod tree;

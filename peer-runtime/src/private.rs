@@ -1,6 +1,6 @@
 //! Everything that generated code uses. Not public API: it changes without notice.
 
-pub use linkme;
+pub use peer_node::__private::*;
 
 pub use crate::api::options::{Argument, Connection, Crashes, Displayed, PeerDown, StartOptions};
 #[cfg(feature = "harness")]
@@ -10,9 +10,6 @@ pub use crate::harness::{
     Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
     Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended, outcome, run,
     run_test, synchronous,
-};
-pub use crate::protocol::registry::{
-    Handler, REMOTE_FUNCTIONS, RemoteFunction, SourceLocation, answer, answer_async, assert_returnable, assert_sendable,
 };
 #[cfg(feature = "test")]
 pub use crate::scope::Printed;

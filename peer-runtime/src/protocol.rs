@@ -1,7 +1,4 @@
-//! The whole contract between an origin and a node: frames, connections and remote functions.
+//! The protocols that only an origin speaks, and the origin's end of a control connection.
 
-#[cfg(feature = "erlang")]
-pub(crate) mod erlang;
 pub(crate) mod link;
-pub(crate) mod registry;
 pub(crate) mod wire;

@@ -1,13 +1,15 @@
-//! Checks the imports of `peer-runtime` against its layers.
+//! Checks the imports within each crate: layers and cycles. Cargo checks those between the crates.
 
 use std::collections::BTreeMap;
 
 use crate::modules::{Written, module_of, paths};
-use crate::source::{Source, Violations, rust_in};
+use crate::source::{Violations, rust_in};
 
-const FOLDER: &str = "peer-runtime/src/";
+/// The crates whose modules are in [`LAYERS`], and the crates that are one layer each.
+const LAYERED: [&str; 3] = ["peer-base/src/", "peer-node/src/", "peer-runtime/src/"];
+const FLAT: [&str; 3] = ["peer-etf/src/", "peer-history/src/", "peer-inspect/src/"];
 
-/// A module imports only modules of earlier rows. So `node` and `origin` share nothing but `protocol`.
+/// A module imports only modules of earlier rows.
 const LAYERS: &[&[&str]] = &[
     &["util"],
     &["os"],
@@ -16,7 +18,7 @@ const LAYERS: &[&[&str]] = &[
     &["distribution"],
     &["api"],
     &["protocol"],
-    &["resources", "stacks"],
+    &["resources"],
     &["process"],
     &["net", "disk", "history"],
     &["node", "origin"],
@@ -36,7 +38,7 @@ struct Import {
 
 pub(crate) fn upward() -> Violations {
     let mut violations = Violations::default();
-    for Import { from, to, file, line } in imports(&rust_in(FOLDER)) {
+    for Import { from, to, file, line } in LAYERED.into_iter().flat_map(imports) {
         let [from, to] = [&from, &to].map(|module| module.split("::").next().unwrap_or_default());
         let remedy = match [from, to].map(|module| LAYERS.iter().position(|row| row.contains(&module))) {
             [Some(upper), Some(lower)] if lower < upper || from == to => continue,
@@ -50,13 +52,16 @@ pub(crate) fn upward() -> Violations {
 
 pub(crate) fn cycles() -> Violations {
     let mut violations = Violations::default();
-    add_cycles(&imports(&rust_in(FOLDER)), &mut violations);
+    for folder in LAYERED.into_iter().chain(FLAT) {
+        add_cycles(&imports(folder), &mut violations);
+    }
     violations
 }
 
 /// The files that each file names through `crate`, `super` or `self`: in `use`, expressions, types and macro arguments.
-fn imports(files: &[Source]) -> Vec<Import> {
-    let modules: Vec<_> = files.iter().map(|file| module_of(FOLDER, &file.path)).collect();
+fn imports(folder: &str) -> Vec<Import> {
+    let files = rust_in(folder);
+    let modules: Vec<_> = files.iter().map(|file| module_of(folder, &file.path)).collect();
     let mut imports = Vec::new();
     for (file, module) in files.iter().zip(&modules).filter(|(file, it)| !it.is_empty() && !file.is_unit_tests()) {
         for path in paths(file, module.clone()) {
@@ -139,8 +144,8 @@ fn paths_are_resolved() {
         pub(crate) fn f(x: &self::Inner) -> crate::error::Error { select! { super::super::origin::go() => crate::note!() } }
         mod inner { use super::super::scope::Scope; use super::super::super::name; use super::*; }
     ";
-    let file = Source { path: format!("{FOLDER}node/serve.rs"), text: source.to_owned() };
-    let written = paths(&file, module_of(FOLDER, &file.path));
+    let file = crate::source::Source { path: "src/node/serve.rs".to_owned(), text: source.to_owned() };
+    let written = paths(&file, module_of("src/", &file.path));
     let outside: Vec<_> =
         written.iter().filter_map(absolute).filter(|to| to[0] != "node").map(|to| to.join("::")).collect();
     assert_eq!(outside, ["wire", "wire::frame", "registry", "error::Error", "origin::go", "name"]);

@@ -7,7 +7,8 @@ use crate::source::Violations;
 const MAP: &str = "ARCHITECTURE.md";
 
 /// The folders that its paths are relative to.
-const ROOTS: [&str; 3] = ["", "peer-runtime/src/", "peer-runtime/src/harness/"];
+const ROOTS: [&str; 6] =
+    ["", "peer-base/src/", "peer-inspect/src/", "peer-node/src/", "peer-runtime/src/", "peer-runtime/src/harness/"];
 
 pub(crate) fn missing() -> Violations {
     let mut violations = Violations::default();

@@ -11,8 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
+use peer_base::util::mutex::Mutex;
+
 use crate::api::verdict::Observation;
-use crate::util::mutex::Mutex;
 
 /// The test's observations about one peer process, each with the time of its first occurrence.
 #[derive(Debug, Default)]
@@ -111,7 +112,7 @@ pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::threads::block_on;
+    use peer_base::util::threads::block_on;
 
     /// Whether an error reaches the test if it is received by the test body, by a history, and by a spawned task, in
     /// that order.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
-use crate::diag::error::Error;
+use peer_node::diag::error::Error;
 
 mod argument;
 mod command;

@@ -5,14 +5,15 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::Message;
+use peer_base::diag::reason::Reason;
+use peer_node::api::barrier::BarrierGate;
+use peer_node::api::mailbox::Message;
+
 use crate::api::observation::Observations;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::caveat::Caveat;
 use crate::diag::fault_band::FaultBand;
 use crate::diag::leak::Leak;
-use crate::diag::reason::Reason;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
 pub(crate) trait PeerEvents: Send + Sync {

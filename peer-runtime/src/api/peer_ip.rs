@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::api::ip::{LOOPBACK, VARIABLE, parse};
+use peer_node::api::ip::{LOOPBACK, VARIABLE, parse};
+
 use crate::api::options::{EnvValue, StartOptions};
 
 /// How the origin sees the network of another host.

@@ -4,10 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::diag::location::Location;
+
 use crate::api::observation::Observations;
 use crate::api::options::Crashes;
 use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
-use crate::diag::location::Location;
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test requested.
 #[derive(Debug)]

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+
 use crate::api::options::{Crashes, Signal};
-use crate::diag::reason::Reason;
 
 /// The exit reason of a process that SIGKILL killed.
 pub(crate) const KILLED: Reason = Reason::Killed(9);

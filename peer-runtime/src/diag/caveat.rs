@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::display;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::display;
 
 /// The maximum number of caveat lines that a test prints.
 const SHOWN: usize = 12;

@@ -10,5 +10,3 @@ pub(crate) mod log_lines;
 pub(crate) mod logged_panic;
 pub(crate) mod places;
 pub(crate) mod printed_panic;
-#[cfg(stacks)]
-pub(crate) mod source_code;

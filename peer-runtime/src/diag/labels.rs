@@ -4,7 +4,7 @@
 //! text: through `unwrap`, inside another error, or from another node. So names are replaced as the last step, and not
 //! where errors are created.
 
-use super::node_id::NodeId;
+use peer_base::diag::node_id::NodeId;
 
 /// The names and labels of a test's nodes.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::diag::reason::Reason;
+use peer_base::diag::reason::Reason;
 
 /// The state of a peer, which [`Peer::state`](crate::Peer::state) returns.
 ///

@@ -4,12 +4,13 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use peer_base::diag::node_id::NodeId;
+use peer_node::diag::error::Error;
+
 use super::loss::PowerLoss;
 use super::sync_fault::SyncFault;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-use crate::diag::error::Error;
-use crate::diag::node_id::NodeId;
 use crate::process::client::{SpawnRequest, Spawned};
 
 #[derive(Clone)]

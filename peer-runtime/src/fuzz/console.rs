@@ -1,9 +1,10 @@
 //! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use must be bounded.
 
+use peer_base::diag::backtrace::users_location;
+use peer_node::diag::panic::Listed;
+
 use super::stream::{Cuts, checked};
-use crate::diag::backtrace::users_location;
 use crate::diag::foreign::logged_panic::logged;
-use crate::diag::panic::Listed;
 use crate::origin::last_output::Tail;
 use crate::scope::console::Console;
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::history::{Checker, History, KeyValue, Registers, Set, file};
+use peer_history::file;
+
+use crate::history::{Checker, History, KeyValue, Registers, Set};
 use crate::nemesis::file::parse;
 
 /// Checks that every history that loads can also be verified and saved again.

@@ -1,9 +1,10 @@
 //! Fuzzes the hello message of an incoming connection. The origin must accept it only with the correct token.
 
+use peer_node::protocol::wire::MAGIC;
+use peer_node::protocol::wire::frame::ROOM;
+
 use super::stream::Cuts;
 use crate::protocol::link::handshake::{Handshake, Progress, read_hello};
-use crate::protocol::wire::MAGIC;
-use crate::protocol::wire::frame::ROOM;
 
 /// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";

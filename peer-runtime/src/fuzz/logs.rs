@@ -1,9 +1,10 @@
 //! Fuzzes the parsers of other programs' output: log lines, the final output of a process, and error values.
 
+use peer_base::diag::reason::Reason;
+
 use crate::diag::foreign::error_value::ErrorValue;
 use crate::diag::foreign::last_words::{LastWords, is_about_to_abort};
 use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
-use crate::diag::reason::Reason;
 
 /// Checks that only error lines yield a message, that the message is never empty, and that appending a number does not
 /// change its pattern.

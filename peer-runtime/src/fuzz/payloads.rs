@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
 
+use peer_node::api::codec;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-
-use crate::api::codec;
 
 /// A type that covers every kind of value in serde's data model.
 #[derive(Debug, Serialize, Deserialize)]

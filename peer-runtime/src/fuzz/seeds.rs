@@ -2,19 +2,19 @@
 
 use std::net::SocketAddr;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::{BARRIER, UNLIMITED};
+use peer_node::api::barrier::{Broken, Members, Verdict};
+use peer_node::api::codec::Encoding;
+use peer_node::api::mailbox::Target;
+use peer_node::diag::error::Break;
+use peer_node::diag::panic::caught;
+use peer_node::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
+use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
 use serde::Serialize;
 
 use super::hello::TOKEN;
 use super::messages::Payload;
-use crate::api::barrier::{Broken, Members, Verdict};
-use crate::api::codec::Encoding;
-use crate::api::mailbox::Target;
-use crate::diag::error::Break;
-use crate::diag::panic::caught;
-use crate::diag::reason::Reason;
-use crate::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
-use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
-use crate::util::timeouts::{BARRIER, UNLIMITED};
 
 /// Returns the seed inputs for the named fuzz target.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
@@ -178,7 +178,7 @@ fn console() -> Vec<Vec<u8>> {
 #[cfg(feature = "erlang")]
 fn terms() -> Vec<Vec<u8>> {
     use super::terms::{Any, Kind, Value};
-    use crate::term::{Atom, Charlist, Term};
+    use peer_node::term::{Atom, Charlist, Term};
 
     let names = ("Ann".to_owned(), Some(Atom::new("nil")), Charlist::new("é日"));
     let more = [("list".to_owned(), Any::List(vec![0.5])), ("text".to_owned(), Any::Text("abc".to_owned()))].into();

@@ -1,9 +1,9 @@
 //! Fuzzes streams of frames and text. The receiver must get exactly the data that was sent, no matter how it is split
 //! into reads.
 
-use crate::protocol::wire::frame::{Item, ROOM, Stream};
-use crate::protocol::wire::message::{self, ToOrigin};
-use crate::protocol::wire::{FRAME_LIMIT, MAGIC};
+use peer_node::protocol::wire::frame::{Item, ROOM, Stream};
+use peer_node::protocol::wire::message::{self, ToOrigin};
+use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC};
 
 const LIMITS: [usize; 8] = [0, 1, 100, 1024, 16 << 10, 100_000, FRAME_LIMIT, u32::MAX as usize];
 

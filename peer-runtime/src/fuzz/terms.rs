@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use peer_node::distribution::flags;
+use peer_node::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large};
+use peer_node::protocol::wire::dialect::Decode;
+use peer_node::term::{self, Atom, Charlist, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::messages::Payload;
-use crate::distribution::flags;
-use crate::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large};
-use crate::protocol::wire::dialect::Decode;
-use crate::term::{self, Atom, Charlist, Term};
 
 /// A type that resembles users' types, and covers the kinds of values that `Payload` lacks.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use libtest_mimic::Conclusion;
+use peer_node::diag::failure;
+use peer_node::diag::panic::{self, PanicOutput};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -17,8 +19,6 @@ use super::report::{self, ExitGuard, ReportSettings};
 use super::run::{self, Cancel, Options};
 use super::runner;
 use super::settings::{self, Settings};
-use crate::diag::failure;
-use crate::diag::panic::{self, PanicOutput};
 use crate::process::launch;
 use crate::resources::slots;
 use crate::scope;

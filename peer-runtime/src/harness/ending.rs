@@ -4,6 +4,9 @@
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, threads};
+
 use super::event::Note;
 use super::plain_test::conclusion::Run;
 use super::plain_test::ended;
@@ -12,8 +15,6 @@ use crate::api::options::Crashes;
 use crate::api::verdict::Verdict;
 use crate::os;
 use crate::scope::{self, Scope};
-use crate::util::mutex::Mutex;
-use crate::util::{io_thread, threads};
 
 /// The id of the process that installed the exit handler, or 0. A forked child has another id, so it skips the handler.
 static WATCHED: AtomicU32 = AtomicU32::new(0);

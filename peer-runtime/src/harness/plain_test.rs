@@ -16,13 +16,14 @@ use std::cell::{Cell, RefCell};
 use std::sync::Once;
 use std::time::SystemTime;
 
+use peer_node::diag::failure::{self, Failure};
+use peer_node::diag::panic::{self, PanicOutput, Record};
+
 use self::running::PlainTest;
 use self::thread::Role;
 use super::declare::BodyError;
 use super::outcome::{PanicProblem, Problem};
 use super::{ending, report};
-use crate::diag::failure::{self, Failure};
-use crate::diag::panic::{self, PanicOutput, Record};
 use crate::process::client;
 use crate::scope::{self, Scope};
 

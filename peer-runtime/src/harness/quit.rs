@@ -2,11 +2,11 @@
 
 use std::sync::Once;
 
+use peer_base::util::io_thread;
+use peer_base::util::threads;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::report;
-use crate::util::io_thread;
-use crate::util::threads;
 
 /// Installs the SIGQUIT handler. Without the handler, the signal terminates the process.
 pub(super) fn watch() {

@@ -2,10 +2,11 @@
 
 use std::env;
 
+use peer_base::util::{name, setting};
+
 use super::declare::Test;
 use super::runner;
 use crate::util::cargo::{self, Build};
-use crate::util::{name, setting};
 
 /// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
 const VARIABLES: [&str; 4] = ["PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use peer_base::util::mutex::Mutex;
+
 use super::event::Running;
-use crate::util::mutex::Mutex;
 
 /// The path of each test and hook, and its newest attempt.
 static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());

@@ -2,10 +2,11 @@
 //!
 //! An invalid value is an error: a typo must not lift a limit.
 
+use peer_base::util::setting;
+use peer_base::util::timeouts::debugged;
+
 use crate::process::launch;
 use crate::resources::slots;
-use crate::util::setting;
-use crate::util::timeouts::debugged;
 
 /// Settings from the command line, or else from the environment.
 #[derive(Clone, Copy, Debug, Default)]

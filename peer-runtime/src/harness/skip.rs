@@ -2,13 +2,14 @@
 
 use std::panic::resume_unwind;
 
+use peer_base::util::truncate;
+use peer_node::diag::error::Error;
+use peer_node::diag::panic::Skip;
+
 use super::everywhere;
 use crate::api::options::StartOptions;
-use crate::diag::error::Error;
-use crate::diag::panic::Skip;
 use crate::origin::Peer;
 use crate::scope;
-use crate::util::truncate;
 
 /// Skips the calling test or init hook, for the reason `why`. It corresponds to `{skip, Reason}` in Common Test.
 ///

@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 use std::thread;
 use std::time::Duration;
 
+use peer_base::util::name;
+
 use super::declare::{self, Repeat, ShouldPanic, TESTS, Test};
 use super::event::{Event, Finished, events};
 use super::outcome::Verdict;
@@ -16,7 +18,6 @@ use super::settings::Settings;
 use super::{ending, plain_test};
 use crate::process::launch;
 use crate::resources::slots;
-use crate::util::name;
 
 #[cfg(feature = "harness")]
 mod termination;

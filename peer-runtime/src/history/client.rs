@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_base::util::{io_thread, truncate};
+use peer_history::Checker;
+use peer_history::Outcome;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use super::checker::Checker;
 use super::log::SharedLog;
-use super::operation::Outcome;
 use crate::api::observation::{Consuming, Poller};
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline};
-use crate::util::{io_thread, truncate};
 
 /// How many keys are in use at once.
 const KEYS: usize = 3;

@@ -9,17 +9,17 @@ use std::task::Poll;
 use std::time::Duration;
 use std::{fmt, fs, io};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, threads};
+use peer_history::file;
+use peer_history::{self, Limits, Verdict};
+use peer_history::{Checker, Op};
+use peer_node::diag::failure::{Failure, Result};
 use tokio::sync::oneshot;
 
-use super::checker::{Checker, Op};
 use super::client::Client;
-use super::file;
 use super::log::{HistoryOwner, Log, Recording, SharedLog};
-use super::verdict::{self, Limits, Verdict};
 use crate::api::observation::Poller;
-use crate::diag::failure::{Failure, Result};
-use crate::util::mutex::Mutex;
-use crate::util::{io_thread, threads};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -153,12 +153,8 @@ impl<C: Checker> History<C> {
             threads::spawn("peer-check", move || {
                 drop(sender.send(catch_unwind(AssertUnwindSafe(|| history.verdict()))))
             })?;
-            match verdict.await?.unwrap_or_else(|panic| resume_unwind(panic)) {
-                Verdict::Valid => Ok(()),
-                Verdict::Invalid(why) | Verdict::Undecided(why) | Verdict::Vacuous(why) => {
-                    Err(Failure::from(why).located(caller))
-                }
-            }
+            let verdict = verdict.await?.unwrap_or_else(|panic| resume_unwind(panic));
+            verdict.into_problem().map_or(Ok(()), |why| Err(Failure::from(why).located(caller)))
         }
     }
 
@@ -171,7 +167,7 @@ impl<C: Checker> History<C> {
             log.begin_check();
             (log.operations.clone(), log.offset)
         };
-        let checked = verdict::decide::<C>(&operations, self.limits, offset);
+        let checked = peer_history::decide::<C>(&operations, self.limits, offset);
         self.log.lock().checked.insert(checked).0.clone()
     }
 

@@ -4,14 +4,15 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use super::checker::{Checker, Op};
-use super::operation::{Operation, Outcome};
-use super::verdict::Verdict;
-use super::{explain, file};
+use peer_base::diag::span::Span;
+use peer_base::util::mutex::Mutex;
+use peer_history::Verdict;
+use peer_history::file;
+use peer_history::{Checker, Op};
+use peer_history::{Operation, Outcome};
+
 use crate::api::observation::Consumers;
 use crate::diag::caveat::{Caveat, Caveats, Doubt};
-use crate::diag::span::Span;
-use crate::util::mutex::Mutex;
 
 /// The test or group that a history belongs to.
 pub(crate) struct HistoryOwner {
@@ -107,7 +108,7 @@ impl<C: Checker> Recording for Mutex<Log<C>> {
 
     fn last_error(&self) -> Option<String> {
         let is_error = |operation: &&Op<C>| !operation.is_ok() && operation.end > operation.begin;
-        self.lock().operations.iter().rfind(is_error).map(explain::in_full::<C>)
+        self.lock().operations.iter().rfind(is_error).map(peer_history::in_full::<C>)
     }
 
     fn checked(&self) -> Option<(Verdict, Vec<Span>)> {
@@ -121,8 +122,13 @@ impl<C: Checker> Recording for Mutex<Log<C>> {
     fn listing(&self) -> String {
         let log = self.lock();
         let line = |operation: &Op<C>| {
-            let times = explain::times(operation.begin + log.offset, operation.end + log.offset);
-            format!("{times}  client {}  {:?}  {}\n", operation.client, operation.key, explain::in_full::<C>(operation))
+            let times = peer_history::times(operation.begin + log.offset, operation.end + log.offset);
+            format!(
+                "{times}  client {}  {:?}  {}\n",
+                operation.client,
+                operation.key,
+                peer_history::in_full::<C>(operation)
+            )
         };
         log.operations.iter().map(line).collect()
     }

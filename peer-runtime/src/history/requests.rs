@@ -3,16 +3,16 @@
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
 
+use peer_history::KeyValue;
+use peer_history::KeyValueInput::{Append, Get, Put};
+use peer_history::RegisterInput::{CompareAndSet, Delete, Read, Write};
+use peer_history::RegisterOutput::{Done, Empty, Mismatch, Value};
+use peer_history::Registers;
+use peer_history::{Set, SetInput};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::client::Client;
-use super::key_value::KeyValue;
-use super::key_value::KeyValueInput::{Append, Get, Put};
-use super::registers::RegisterInput::{CompareAndSet, Delete, Read, Write};
-use super::registers::RegisterOutput::{Done, Empty, Mismatch, Value};
-use super::registers::Registers;
-use super::set::{Set, SetInput};
 
 /// Each of these methods records `request` as [`call`](Self::call) does.
 impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Registers<V>> {

@@ -7,6 +7,8 @@ use std::panic::Location;
 use std::pin::pin;
 use std::time::Duration;
 
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::diag::failure::{Failure, Result};
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -19,8 +21,6 @@ use super::trial::{Played, Trial};
 use super::{file, settings};
 use crate::api::look::Look;
 use crate::api::observation::Poller;
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::failure::{Failure, Result};
 use crate::origin::Peer;
 use crate::scope;
 use crate::scope::network::Net;

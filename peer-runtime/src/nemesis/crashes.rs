@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread::{self, Pending};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Cause;
 use crate::diag::caveat::Doubt;
-use crate::diag::reason::Reason;
 use crate::origin::Peer;
 use crate::scope::Scope;
-use crate::util::io_thread::{self, Pending};
 
 /// The name of a node, and how it crashed.
 pub(super) type Crash = (String, Reason);

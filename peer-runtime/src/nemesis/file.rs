@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use peer_base::util::truncate;
+
 use super::schedule::{Action, LONGEST, MAGIC, Schedule, Step, Target, VERSION, is_role};
-use crate::util::truncate;
 
 /// The maximum number of bytes of a line that an error message quotes.
 const QUOTED: usize = 80;

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
+
 use super::schedule::{Action, Step, Target};
-use crate::diag::error::Error;
 use crate::diag::fault_band::FaultBand;
 use crate::disk::PowerLoss;
 use crate::origin::Peer;
 use crate::scope::Scope;
 use crate::scope::network::{Net, NetFault};
-use crate::util::io_thread::{self, Pending};
-use crate::util::mutex::Mutex;
 
 /// The nodes and the network that the faults act on.
 pub(super) struct Cluster {

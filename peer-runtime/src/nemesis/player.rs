@@ -6,6 +6,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::util::{io_thread, timeouts};
+use peer_node::diag::error::{Error, ErrorKind};
 use tokio::sync::watch;
 
 use super::crashes;
@@ -13,10 +15,8 @@ use super::inject::{Cluster, Losses};
 use super::schedule::{Step, Target, is_role};
 use super::trial::{Played, Trial};
 use crate::diag::caveat::Doubt;
-use crate::diag::error::{Error, ErrorKind};
 use crate::origin::Peer;
 use crate::scope::eventually;
-use crate::util::{io_thread, timeouts};
 
 /// How many operations of each history must succeed between two faults.
 const PROGRESS: usize = 20;

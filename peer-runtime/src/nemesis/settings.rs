@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::util::setting;
+use peer_base::util::setting;
 
 /// The file name of the schedule in a bundle.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use peer_base::util::timeouts::Deadline;
+
 use super::schedule::{Schedule, Step};
-use crate::util::timeouts::Deadline;
 
 /// A candidate is dropped after this many runs without the failure.
 const TRIES: usize = 3;

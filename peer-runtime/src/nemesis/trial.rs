@@ -4,10 +4,11 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
+
 use super::schedule::Schedule;
 use crate::history::{self, HistoryOwner, Recording};
 use crate::scope::{self, Scope};
-use crate::util::mutex::Mutex;
 
 /// The active trials, each with the id of its scope.
 static TRIALS: Mutex<Vec<(u64, Weak<Trial>)>> = Mutex::new(Vec::new());

@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
 
+use peer_node::diag::error::{Error, ErrorKind};
 use tokio::net::TcpStream;
 
 use super::report::NetworkReport;
 use crate::api::options::{Endpoint, StartOptions};
-use crate::diag::error::{Error, ErrorKind};
 use crate::process::client::SpawnRequest;
 
 #[derive(Default)]

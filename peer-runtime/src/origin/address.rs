@@ -2,13 +2,14 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use peer_base::util::name;
+use peer_node::api::ip;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::incarnation::Incarnation;
-use crate::api::ip;
 use crate::api::options::{Exec, ReadyCondition, Server, StartOptions, abstract_name};
 use crate::api::peer_ip;
-use crate::diag::error::{Error, ErrorKind};
 use crate::process::host::HostConnection;
-use crate::util::name;
 
 pub(super) fn ip(peer: &Incarnation) -> IpAddr {
     // The error can be ignored here, because an invalid address has already made the start of the peer fail.

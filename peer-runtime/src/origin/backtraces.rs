@@ -3,18 +3,18 @@
 
 use std::sync::{Arc, LazyLock};
 
+use peer_base::util::io_thread;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{BACKTRACE, Deadline};
+use peer_node::api::codec;
+use peer_node::diag::panic::RemotePanic;
+use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::oneshot;
 
 use super::incarnation::Incarnation;
 use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
-use crate::api::codec;
-use crate::diag::panic::RemotePanic;
 use crate::os::stack_copy::ProcessCopy;
-use crate::protocol::wire::message::{self, ToPeer};
-use crate::util::io_thread;
-use crate::util::threads;
-use crate::util::timeouts::{BACKTRACE, Deadline};
 
 /// Sets up `panic`, which `peer` has reported, to fetch its backtrace from that peer on demand.
 pub(crate) fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {

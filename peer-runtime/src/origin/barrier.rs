@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::truncate;
+use peer_node::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
+use peer_node::protocol::wire::message::{self, ToPeer};
+
 use super::incarnation::Incarnation;
 use super::timeline::ActivityKind;
-use crate::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
-use crate::diag::reason::Reason;
-use crate::protocol::wire::message::{self, ToPeer};
-use crate::util::truncate;
 
 /// Maximum size in bytes of a barrier message without its text. The frame limit is always at least 4,096 bytes.
 const REST: usize = 2_048;
@@ -54,7 +55,7 @@ fn fitting(mut verdict: Verdict, limit: usize) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::diag::error::Break;
+    use peer_node::diag::error::Break;
 
     /// A frame that exceeds the limit would make the node exit.
     #[test]

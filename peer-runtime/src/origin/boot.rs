@@ -9,6 +9,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name::{self, Reservation};
+use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::protocol::wire::message::{BootSpec, Connect, ToPeer};
+use peer_node::protocol::wire::{FRAME_LIMIT, PROTOCOL, message};
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -34,19 +41,13 @@ use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::api::owner::PeerEvent;
 use crate::diag::boot::{BootFailure, HostFailure, SpawnProblem};
 use crate::diag::caveat::{Caveat, Doubt};
-use crate::diag::error::{Error, ErrorKind, Operation};
-use crate::diag::reason::Reason;
 use crate::net;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
 use crate::process::host::{self, HostConnection, Stay};
 use crate::process::launch;
 use crate::protocol::link::tcp::Listener;
-use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
-use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL, first_edition, message};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::name::{self, Reservation};
+use crate::protocol::wire::first_edition;
 
 /// A `'static` future that starts a peer when it is first polled. If the future is dropped before it completes, the
 /// peer is killed.

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::BOOT;
+use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 
 use super::describe::command_line;
@@ -11,11 +14,8 @@ use super::readiness::Readiness;
 use crate::api::options::BootNotify;
 use crate::api::verdict::Ending;
 use crate::diag::boot::{BootFailure, BootPhase};
-use crate::diag::error::Error;
-use crate::diag::reason::Reason;
 use crate::process::launch;
 use crate::util::cargo;
-use crate::util::timeouts::BOOT;
 
 pub(super) enum BootWaiter {
     Start { sender: oneshot::Sender<Result<(), Error>>, timeout: Duration },

@@ -7,6 +7,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use peer_base::util::buffers;
+use peer_base::util::timeouts::{CALL, Deadline};
+use peer_node::api::codec;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::registry;
+use peer_node::protocol::wire::message::Refusal;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
@@ -15,15 +21,9 @@ use super::backtraces;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
 use super::returned_error::{ReceivedError, ToMessagePack};
-use crate::api::codec;
 use crate::api::owner::PeerEvent;
 use crate::api::verdict::Observation;
-use crate::diag::error::{Error, ErrorKind};
-use crate::protocol::registry;
-use crate::protocol::wire::message::Refusal;
-use crate::util::buffers;
 use crate::util::cargo;
-use crate::util::timeouts::{CALL, Deadline};
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
 const PAUSED: &str = "the node is paused; call `resume()`";

@@ -2,12 +2,13 @@
 
 use std::fmt::Debug;
 
+use peer_node::api::ip;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::handle::LaunchSpec;
 use super::location::Location;
-use crate::api::ip;
 use crate::api::options::{Exec, Host, Launcher, StartOptions};
 use crate::api::peer_ip;
-use crate::diag::error::{Error, ErrorKind};
 
 /// Completes the options of a restart with the peer's original options that persist across restarts.
 pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {

@@ -3,11 +3,12 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH};
+
 use super::incarnation::Incarnation;
 use crate::os;
 use crate::protocol::wire::keeper::{Condition, Look};
-use crate::util::io_thread;
-use crate::util::timeouts::{Deadline, LOOK_AT_CRASH};
 
 /// Interval between two checks of a process that seems to be exiting. Polling is needed because no event reports that a
 /// signal handler has returned.

@@ -6,6 +6,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::buffers;
+use peer_base::util::io_thread;
+use peer_node::api::mailbox::Message;
+use peer_node::protocol::link::reader::{Read, Reader};
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -15,19 +22,12 @@ use super::kind::PeerKind;
 use super::output::Source;
 use super::pending_calls::CallAnswer;
 use super::timeline::ActivityKind;
-use crate::api::mailbox::Message;
 use crate::api::options::Connection;
 use crate::api::owner::PeerEvent;
-use crate::diag::reason::Reason;
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::protocol::link::handshake::{self, Hello};
-use crate::protocol::link::reader::{Read, Reader};
 use crate::protocol::link::tcp::{Caller, Listener};
 use crate::protocol::wire::first_edition;
-use crate::protocol::wire::frame::{Item, Stream};
-use crate::protocol::wire::message::{self, ToOrigin, ToPeer};
-use crate::util::buffers;
-use crate::util::io_thread;
 
 /// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing. This is more than a
 /// pipe or a socket can buffer.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
 use tokio::sync::Notify;
 
 use super::last_output::Tail;
@@ -12,7 +13,6 @@ use super::line_reader::{LineReader, Splitter};
 use super::output::{Output, Source};
 use super::spool::{Loss, Spool};
 use crate::api::owner::{Owner, PeerEvent};
-use crate::util::mutex::Mutex;
 
 /// Number of output lines that an error includes.
 const ERROR_LINES: usize = 10;

@@ -8,6 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::name::Reservation;
+use peer_base::util::setting;
+use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, display};
+use peer_node::protocol::wire::message::{BootSpec, Connect};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -25,15 +31,9 @@ use super::timeline::ActivityKind;
 use super::{condition, down, erlang, leaks, post_mortem, stopping};
 use crate::api::options::{Exec, Shutdown};
 use crate::api::verdict::{self, Ending};
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::process::client::Spawned;
 use crate::protocol::link::tcp::Listener;
-use crate::protocol::wire::message::{BootSpec, Connect};
-use crate::util::io_thread;
-use crate::util::name::Reservation;
-use crate::util::setting;
-use crate::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, display};
 
 /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
 const EXIT_AFTER_LINK: Duration = Duration::from_millis(500);

@@ -3,16 +3,16 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::location::Location;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{Deadline, NAMES};
+use peer_inspect as stacks;
 use tokio::sync::oneshot;
 
-use crate::diag::crash_report::CrashReport;
 use crate::diag::foreign::last_words::LastWords;
-use crate::diag::location::Location;
 use crate::os::crash_notice::CrashNotice;
-use crate::stacks;
-use crate::util::mutex::Mutex;
-use crate::util::threads;
-use crate::util::timeouts::{Deadline, NAMES};
 
 /// The source location at which a node crashed, as far as the origin could determine it.
 #[derive(Default)]

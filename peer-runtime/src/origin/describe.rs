@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::sanitize;
+use peer_base::util::timeouts::{self, Deadline};
+
 use super::address;
 use super::backtraces;
 use super::erlang;
@@ -14,11 +18,8 @@ use super::pending_calls::CallInFlight;
 use super::returned_error::{ReceivedError, ReturnedError};
 use super::timeline::{Activity, ActivityKind};
 use crate::api::options::StartOptions;
-use crate::diag::node_id::NodeId;
 use crate::diag::state::PeerState;
 use crate::os::stack_copy::ProcessCopy;
-use crate::util::sanitize;
-use crate::util::timeouts::{self, Deadline};
 
 /// Number of output lines in the description of a peer.
 const LINES: usize = 20;

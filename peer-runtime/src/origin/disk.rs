@@ -4,13 +4,14 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::name::Reservation;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::handle::Restarting;
 use super::peer::Peer;
-use crate::diag::error::{Error, ErrorKind};
 use crate::disk::{Device, PowerLoss, SyncFault};
-use crate::util::io_thread;
-use crate::util::name::Reservation;
-use crate::util::timeouts::{self, Deadline};
 
 const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::display;
+
 use super::crash_site::Explanation;
 use super::describe::describe;
 use super::handle::LaunchSpec;
@@ -13,9 +16,7 @@ use crate::api::options::{Crashes, PeerDown, Shutdown, StartOptions};
 use crate::api::owner::PeerEvent;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Cause, Ending};
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
-use crate::util::timeouts::display;
 
 /// Publishes the exit of a process. `at` is the time at which the process began to exit. `is_reported` is true if the
 /// result of the peer's start already reports the exit.

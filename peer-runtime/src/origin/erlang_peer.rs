@@ -6,15 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
+use peer_base::util::mutex::Mutex;
+use peer_node::api::codec::Encoding;
+use peer_node::api::mailbox::{Message, Target};
+use peer_node::distribution::{Member, Process, encoded};
+use peer_node::protocol::wire::message::{BootSpec, Connect};
+use peer_node::term::{self, Atom, NoneAsNil, Term};
 use serde::Serialize;
 use tokio::sync::Notify;
-
-use crate::api::codec::Encoding;
-use crate::api::mailbox::{Message, Target};
-use crate::distribution::{Member, Process, encoded};
-use crate::protocol::wire::message::{BootSpec, Connect};
-use crate::term::{self, Atom, NoneAsNil, Term};
-use crate::util::mutex::Mutex;
 
 /// The origin's Erlang-specific state for one peer.
 #[derive(Debug, Default)]

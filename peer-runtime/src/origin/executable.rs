@@ -6,10 +6,11 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
+use peer_base::util::timeouts::Deadline;
+use peer_node::protocol::wire::MAIN;
+
 use super::incarnation::Incarnation;
 use crate::os::processes;
-use crate::protocol::wire::MAIN;
-use crate::util::timeouts::Deadline;
 
 /// How long the origin waits after spawning an executable before it checks whether the executable can become a node.
 const SILENCE: Duration = Duration::from_secs(1);

@@ -3,14 +3,15 @@
 use std::path::PathBuf;
 use std::time::{Instant, SystemTime};
 
+use peer_base::util::name;
+use peer_base::util::timeouts::FILE_TIME;
+
 use super::address;
 use super::incarnation::Incarnation;
 use crate::api::options::EnvValue;
 use crate::diag::state::PeerState;
 use crate::process::host::Stay;
 use crate::util::cargo;
-use crate::util::name;
-use crate::util::timeouts::FILE_TIME;
 
 pub(crate) struct Footprint {
     pub(crate) name: String,

@@ -8,6 +8,9 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
 use tokio::sync::broadcast;
 
 use super::incarnation::Incarnation;
@@ -19,11 +22,8 @@ use super::spool::Spool;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::diag::error::Error;
-use crate::diag::node_id::NodeId;
 use crate::disk::Device;
 use crate::process::client::SpawnRequest;
-use crate::util::mutex::Mutex;
 
 /// An owner that keeps track of its peers, so that it can stop them.
 pub(crate) trait Adopter: Owner {

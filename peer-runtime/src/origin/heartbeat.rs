@@ -2,13 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::util::timeouts::{HEARTBEATS_MISSED, heartbeat};
+use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 
 use super::connection::ConnectionEvent;
 use super::incarnation::Incarnation;
-use crate::protocol::wire::message::{self, ToPeer};
-use crate::util::timeouts::{HEARTBEATS_MISSED, heartbeat};
 
 pub(super) async fn beat(
     peer: &Incarnation,

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::HALT;
+
 use super::kind::PeerKind;
 use crate::api::options::{Shutdown, StartOptions};
-use crate::diag::node_id::NodeId;
 use crate::process::host::Stay;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::HALT;
 
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);

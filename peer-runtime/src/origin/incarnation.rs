@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use peer_base::diag::reason::Reason;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::console::Console;
 use super::crash_site::{CrashSite, Explanation};
 use super::erlang_peer::ErlangPeer;
@@ -14,8 +17,6 @@ use super::timeline::History;
 use crate::api::options::Crashes;
 use crate::api::owner::{Owner, PeerEvent};
 use crate::api::verdict::{Cause, Ending, Observation, Verdict};
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::process::client::Process;
 

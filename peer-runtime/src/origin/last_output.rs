@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
+use peer_base::diag::reason::Reason;
+
 use crate::diag::foreign::last_words::{self, LastWords};
-use crate::diag::reason::Reason;
 
 /// Number of bytes of a peer's output that are kept for reports.
 const KEPT: usize = 64 << 10;

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use peer_base::util::sanitize;
+use peer_base::util::timeouts::{Deadline, GONE};
+
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::owner::PeerEvent;
 use crate::diag::leak::Leak;
 use crate::protocol::wire::keeper::LeakedProcess;
-use crate::util::sanitize;
-use crate::util::timeouts::{Deadline, GONE};
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their own, so they are not
 /// leaks.

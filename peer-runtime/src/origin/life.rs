@@ -4,16 +4,16 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::state_machine::Request;
 use crate::api::observation::Observations;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Ending;
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
 
 /// A request, and an optional channel that notifies the requester. The sender is dropped without an answer if the
 /// process exits for another reason first.

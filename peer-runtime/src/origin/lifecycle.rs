@@ -7,6 +7,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, PAUSED};
+use peer_node::diag::error::{Error, ErrorKind};
 use rustix::io::Errno;
 
 use super::address;
@@ -16,11 +20,7 @@ use super::peer::Peer;
 use super::state_machine::Request;
 use crate::api::options::Signal;
 use crate::api::verdict::{Cause, Ending, Observation};
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
-use crate::util::io_thread;
-use crate::util::timeouts::{self, PAUSED};
 
 impl Peer {
     /// Stops the peer as specified by its option `shutdown`, and waits until the peer is gone: the process has exited,

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
+
 use super::line::Line;
 use super::output::Source;
 use super::spool::{Loss, Spool};
 use crate::util::lines;
-use crate::util::mutex::Mutex;
 
 /// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
 const LONGEST: usize = 4 << 20;

@@ -7,17 +7,18 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{CALL, Deadline, display};
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::incarnation::Incarnation;
 use super::line::Line;
 use super::line_reader::{LineReader, Next};
 use super::spool::Loss;
 use crate::api::verdict::Observation;
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{CALL, Deadline, display};
 
 /// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
 /// a closure that returns `true` for the line.

@@ -4,12 +4,13 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{OnceLock, Weak};
 
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::panic::RemoteBacktrace;
+
 use super::pending_calls::PendingCalls;
-use crate::diag::panic::RemoteBacktrace;
 use crate::os;
 use crate::protocol::link::handshake::Hello;
 use crate::protocol::link::outbox::Outbox;
-use crate::util::mutex::Mutex;
 
 #[derive(Default)]
 pub(crate) struct Link {

@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fmt;
 
+use peer_base::util::name;
+
 use crate::api::options::{Exec, Host, Launcher, StartOptions};
 use crate::process::launch;
-use crate::util::name;
 
 /// The flags of `ssh` that take a value.
 const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";

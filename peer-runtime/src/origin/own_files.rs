@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
+
 use crate::api::options::StartOptions;
 use crate::diag::boot::BootFailure;
-use crate::diag::error::Error;
 use crate::process::host::HostConnection;
 use crate::util::files::{self, CopiedFile, Placed};
-use crate::util::mutex::Mutex;
 
 /// Maximum number of files that a console note lists.
 const NAMED: usize = 5;

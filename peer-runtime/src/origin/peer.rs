@@ -6,6 +6,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::process::ExitStatus;
 use std::sync::{Arc, Weak};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_node::api::barrier::Barrier;
+use peer_node::api::codec::{self, Encoding};
+use peer_node::api::mailbox::Recipient;
+use peer_node::diag::error::Error;
+use peer_node::protocol::registry::RemoteFn;
+use peer_node::protocol::wire::message::Function;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,17 +25,9 @@ use super::line::Line;
 use super::line_wait::{LinePattern, LineWait};
 use super::send;
 use super::spool::Loss;
-use crate::api::barrier::Barrier;
-use crate::api::codec::{self, Encoding};
-use crate::api::mailbox::Recipient;
 use crate::api::options::StartOptions;
 use crate::api::verdict::Observation;
-use crate::diag::error::Error;
-use crate::diag::node_id::NodeId;
 use crate::diag::state::PeerState;
-use crate::protocol::registry::RemoteFn;
-use crate::protocol::wire::message::Function;
-use crate::util::mutex::Mutex;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
 ///
@@ -112,7 +112,7 @@ impl Peer {
         let current = self.current();
         let frame = send::named_call(&current, function, &args);
         let decode = match send::names_encoding(&current) {
-            Encoding::Term => crate::term::decode,
+            Encoding::Term => peer_node::term::decode,
             _ => codec::from_message_pack,
         };
         Call::new(current, format!("{module}::{name}"), frame, decode, |result| Some(result.to_vec()))
@@ -262,7 +262,7 @@ impl Peer {
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
         if let Some(host) = address::other_host(&self.current()) {
             let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
-            return Err(Error::new(crate::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
+            return Err(Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
         self.handle.launch_spec().owner.make_short_dir(&self.id().name)
     }

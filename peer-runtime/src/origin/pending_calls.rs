@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_node::diag::error::Exception;
+use peer_node::diag::panic::RemotePanic;
+use peer_node::protocol::wire::message::Refusal;
 use tokio::sync::{Notify, oneshot};
 
 use super::returned_error::ReceivedError;
-use crate::diag::error::Exception;
-use crate::diag::panic::RemotePanic;
-use crate::diag::reason::Reason;
-use crate::protocol::wire::message::Refusal;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline};
 
 /// Minimum interval between the starts of two calls that are recorded for the timeline of a failed test.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);

@@ -1,13 +1,14 @@
 //! Finds out why a peer exited, in more detail than its exit status gives.
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, NAMES};
+use peer_inspect as stacks;
+
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::options::Exec;
 use crate::api::verdict::{Cause, Ending, KILLED};
-use crate::diag::reason::Reason;
-use crate::stacks;
-use crate::util::io_thread;
-use crate::util::timeouts::{Deadline, NAMES};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";

@@ -6,6 +6,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
+use peer_node::diag::error::Error;
+use peer_node::protocol::link::reader::Reader;
 use tokio::task::JoinHandle;
 
 use super::connection::{self, ConnectionContext, ConnectionEvent};
@@ -13,14 +19,8 @@ use super::handle::LaunchSpec;
 use super::output::Source;
 use crate::api::options::{Input, ReadyCondition};
 use crate::diag::boot::BootPhase;
-use crate::diag::error::Error;
-use crate::diag::reason::Reason;
 use crate::process::client::SpawnRequest;
 use crate::process::host::HostConnection;
-use crate::protocol::link::reader::Reader;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::Deadline;
 
 mod attempts;
 mod check;

@@ -4,16 +4,17 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::name;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::link::reader::Reader;
+
 use super::last_output::Tail;
 use crate::api::options::{Exec, StartOptions};
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::reason::Reason;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch::RELEASES;
-use crate::protocol::link::reader::Reader;
 use crate::util::cargo;
-use crate::util::io_thread;
-use crate::util::name;
 
 const BUILD: &str = include_str!("release/build.sh");
 

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use peer_base::util::name;
+use peer_node::diag::error::Error;
 use tokio::sync::broadcast;
 
 use super::handle::{Adopter, LaunchSpec};
@@ -12,10 +14,8 @@ use super::location::Location;
 use super::{changed_options, erlang, own_files, release};
 use crate::api::options::StartOptions;
 use crate::api::owner::PeerEvent;
-use crate::diag::error::Error;
 use crate::disk::Device;
 use crate::process::launch;
-use crate::util::name;
 
 /// How many exit events of one peer are buffered for a slow subscriber.
 const EXITS: usize = 8;

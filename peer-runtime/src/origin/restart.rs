@@ -3,6 +3,10 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::handle::{AfterRestart, LaunchSpec, Restarting};
 use super::lifecycle::io_thread_ended;
 use super::peer::Peer;
@@ -10,9 +14,6 @@ use super::state_machine::Request;
 use super::{boot, resolve};
 use crate::api::options::StartOptions;
 use crate::api::verdict::Observation;
-use crate::diag::error::{Error, ErrorKind};
-use crate::diag::reason::Reason;
-use crate::util::io_thread;
 
 const RESTART: &str = "restart";
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::diag::location::Location;
+use peer_node::diag::panic;
+use peer_node::protocol::registry;
+
 use crate::diag::foreign::error_value::ErrorValue;
-use crate::diag::location::Location;
-use crate::diag::panic;
-use crate::protocol::registry;
 
 /// Maximum size in bytes of an encoded error that is kept.
 const KEPT: usize = 16 << 10;

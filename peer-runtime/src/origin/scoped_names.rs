@@ -4,9 +4,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+
 use super::location::Location;
-use crate::diag::node_id::NodeId;
-use crate::util::mutex::Mutex;
 
 /// Maps each peer name to the location and identity of every peer that has used the name.
 #[derive(Default)]
@@ -25,7 +26,7 @@ impl ScopedNames {
         }
         let mut scoped = name.to_owned();
         if !known.is_empty() {
-            scoped = format!("{name}@{}", location.map_or_else(crate::util::name::short_host, Location::to_string));
+            scoped = format!("{name}@{}", location.map_or_else(peer_base::util::name::short_host, Location::to_string));
         }
         while known.iter().any(|(_, other)| *other.name == scoped) {
             scoped = format!("{scoped}-{}", known.len() + 1);

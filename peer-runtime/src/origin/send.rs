@@ -2,19 +2,19 @@
 
 use std::time::Instant;
 
+use peer_node::api::codec::{self, Encoding};
+use peer_node::api::mailbox::{Message, Target};
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::registry;
+use peer_node::protocol::wire::frame;
+use peer_node::protocol::wire::message::{self, Function, ToPeer};
 use serde::Serialize;
 
 use super::erlang_peer::ErlangPeer;
 use super::incarnation::Incarnation;
 use super::kind::{Dialect, PeerKind};
 use super::timeline::ActivityKind;
-use crate::api::codec::{self, Encoding};
-use crate::api::mailbox::{Message, Target};
 use crate::api::options::Input;
-use crate::diag::error::{Error, ErrorKind};
-use crate::protocol::registry;
-use crate::protocol::wire::frame;
-use crate::protocol::wire::message::{self, Function, ToPeer};
 
 /// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;

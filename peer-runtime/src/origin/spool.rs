@@ -11,11 +11,11 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::util::name;
 use rustix::process::{Resource, getrlimit};
 
 use super::output::Source;
 use crate::resources;
-use crate::util::name;
 
 #[cfg(test)]
 mod tests;

@@ -8,12 +8,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::KILLED;
+
 use crate::api::options::Signal;
 use crate::api::verdict::{self, Ending, Requests, StopRequest};
 use crate::diag::caveat::Escalation;
-use crate::diag::reason::Reason;
 use crate::protocol::wire::keeper::{Condition, Look};
-use crate::util::timeouts::KILLED;
 
 /// Delay between a stop request or SIGKILL and the first check of a process that has not exited yet.
 const FIRST_CHECK: Duration = Duration::from_millis(500);

@@ -1,11 +1,12 @@
 //! Asks a process to stop, as specified by the peer's option `shutdown`.
 
+use peer_node::protocol::wire::message::{self, ToPeer};
+
 use super::backtraces;
 use super::incarnation::Incarnation;
 use crate::api::options::{Shutdown, Signal};
 use crate::api::owner::PeerEvent;
 use crate::diag::caveat::{Caveat, Doubt, Escalation};
-use crate::protocol::wire::message::{self, ToPeer};
 
 /// Asks the process to stop. Returns whether the request could be sent.
 pub(super) async fn ask(peer: &Incarnation) -> bool {

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+
 use super::pending_calls::QUESTION;
-use crate::util::mutex::Mutex;
 
 /// Maximum number of activities kept for each peer. The oldest activities are dropped first.
 const KEPT: usize = 2_000;

@@ -6,16 +6,12 @@ mod leases;
 #[cfg(feature = "faults")]
 pub(crate) mod network;
 mod orphans;
-mod own_process;
 mod short_path;
 mod spawn;
-mod wakeups;
 
 pub(crate) use absent::*;
 pub(crate) use handle::ProcessHandle;
 pub(crate) use leases::{LOCK_RETRY, NameLease, open_lock};
 pub(crate) use orphans::{Orphans, has_tag, is_below_a_peer, kill_unkept, new_tag};
-pub(crate) use own_process::{allow_debugger, at_exit_with, input_of_origin, terminal_variable};
 pub(crate) use short_path::ShortPath;
 pub(crate) use spawn::{OPEN_TO_ENTER, RECEIVE_PRIVATELY, SignalFd, block_signals, close_from, spawn};
-pub(crate) use wakeups::{Arrivals, Wakeups};

@@ -3,7 +3,7 @@
 
 use std::ffi::{c_int, c_void};
 
-pub(crate) use super::image::Functions;
+pub(crate) use super::functions::Functions;
 
 // The unwinder that the standard library links.
 unsafe extern "C" {

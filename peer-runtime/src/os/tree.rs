@@ -8,6 +8,7 @@ mod search;
 mod tests;
 
 pub(crate) use kill::{KEEPER, LeakedProcess, SubtreeKill};
+pub(crate) use member::signal;
 pub(crate) use search::{Found, Roots, Search};
 
-pub(crate) use super::processes::{Seen, pid};
+pub(crate) use crate::os::processes::{Seen, pid};

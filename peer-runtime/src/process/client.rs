@@ -5,10 +5,10 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
+use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
 use tokio::sync::Semaphore;
 
 use crate::protocol::wire::keeper::Spawn;
-use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
 
 mod descriptors;
 mod handle;
@@ -19,12 +19,12 @@ mod replace;
 mod request;
 mod tracing;
 
-use crate::stacks::Tracing;
 pub(crate) use handle::{Process, ProcessKeeper};
 use keeper::Keeper;
 #[cfg(feature = "harness")]
 pub(crate) use keeper::runner;
 pub(crate) use keeper::{end_keeper, interrupted, run_by};
+use peer_inspect::Tracing;
 pub(crate) use replace::replace;
 pub(crate) use request::{Output, SpawnRequest};
 

@@ -8,13 +8,13 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
+use peer_base::util::timeouts::UNLIMITED;
+use peer_node::diag::panic;
 use rustix::process::Signal;
 
-use crate::diag::panic;
 use crate::os::tree;
 use crate::os::{self, Orphans, ProcessHandle, Start};
 use crate::protocol::wire::keeper::{FromKeeper, ProcessRequest, ToKeeper};
-use crate::util::timeouts::UNLIMITED;
 
 mod origin_socket;
 mod spawn;

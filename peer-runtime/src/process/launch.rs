@@ -22,11 +22,11 @@ pub(crate) use placement::{machines, problem};
 use program::program_of;
 
 use crate::api::options::{Connection, Exec, StartOptions};
-use crate::diag::error::Error;
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest};
-use crate::protocol::wire::{MAIN, SELF};
-use crate::util::name;
+use peer_base::util::name;
+use peer_node::diag::error::Error;
+use peer_node::protocol::wire::{MAIN, SELF};
 
 /// The name of the argument that makes a process a node, as programs that do not know it print it.
 pub(crate) const FLAG: &str = "peer-node";

@@ -6,15 +6,15 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_node::diag::error::{Error, ErrorKind};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use socket2::{Domain, Socket, Type};
 
-use crate::diag::error::{Error, ErrorKind};
 use crate::os::{self, NameLease};
-use crate::util::mutex::Mutex;
-use crate::util::name;
 
 const FREE_PORT: &str = "free_port";
 /// Ports below this number are avoided if possible, because well-known services use them.
@@ -173,7 +173,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::util::timeouts::Deadline;
+    use peer_base::util::timeouts::Deadline;
 
     /// Waits for a dropped socket to close. A child that another test is spawning could hold a copy of it.
     #[track_caller]

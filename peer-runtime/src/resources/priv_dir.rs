@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::priv_dir_name;
-use crate::diag::error::{Error, ErrorKind};
 use crate::os::secure_dir::{self, is_secure};
-use crate::util::mutex::Mutex;
-use crate::util::setting;
 
 const PRIV_DIR: &str = "priv_dir";
 const KEEP: &str = "PEER_KEEP_DIRS";

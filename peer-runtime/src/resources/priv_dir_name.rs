@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use peer_base::util::name;
+use peer_base::util::truncate;
 use rustix::fs::Access;
 
 use crate::os::secure_dir;
 use crate::util::cargo;
-use crate::util::name;
-use crate::util::truncate;
 
 /// Maximum length in bytes of the part of a directory name that identifies the owner.
 const LONGEST: usize = 64;

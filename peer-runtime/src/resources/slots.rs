@@ -18,10 +18,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts;
+
 use crate::os;
 use crate::os::secure_dir;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts;
 
 mod budget;
 mod lock;

@@ -3,14 +3,15 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_node::api::barrier::{Arrival, Broken, Members, Verdict, Who};
+use peer_node::diag::error::Break;
+
 use super::peers::Peers;
-use crate::api::barrier::{Arrival, Broken, Members, Verdict, Who};
-use crate::diag::error::Break;
-use crate::diag::reason::Reason;
 use crate::origin::{Incarnation, Snapshot};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline};
 
 mod table;
 mod timeout_report;

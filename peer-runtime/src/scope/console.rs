@@ -6,12 +6,13 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_node::node::extension::NOTE;
+
 use super::printed_panics::{PrintedPanic, PrintedPanics};
-use crate::node::extension::NOTE;
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
-use crate::util::mutex::Mutex;
-use crate::util::name;
 
 /// A callback that displays a console line immediately, and must not block. Its arguments are the node's label and the
 /// line.

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::OnceLock;
 
+use peer_node::api::barrier::BarrierGate;
+use peer_node::api::mailbox::Mailboxes;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::node;
+
 use super::handle::Scope;
-use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::Mailboxes;
 use crate::api::options::StartOptions;
 use crate::api::owner::{PeerEvent, PeerEvents};
-use crate::diag::error::{Error, ErrorKind};
-use crate::node;
 use crate::origin::Start;
 use crate::os::thread::Mark;
 

@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use peer_node::api::barrier::{Arrival, BarrierGate, Who};
+use peer_node::diag::error::{Error, Operation};
+
 use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
 use super::{program, route, survivors};
-use crate::api::barrier::{Arrival, BarrierGate, Who};
 use crate::api::observation;
 use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
 use crate::api::verdict::Observation;
-use crate::diag::error::{Error, Operation};
 use crate::origin::{Adopter, Handle, Peer, ScopedNames};
 
 impl PeerEvents for Scope {
@@ -26,7 +27,7 @@ impl PeerEvents for Scope {
             PeerEvent::Note(text) => self.0.console.note(name, text),
             PeerEvent::Fault(text) => self.0.console.fault(name, text),
             PeerEvent::Message(message) => {
-                if let Err(why) = crate::node::route::deliver(&self.0.mailboxes, message) {
+                if let Err(why) = peer_node::node::route::deliver(&self.0.mailboxes, message) {
                     self.0.console.note(name, &why);
                 }
             }

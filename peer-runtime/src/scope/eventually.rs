@@ -5,13 +5,14 @@ use std::panic::Location;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, display};
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::current;
 use super::lane::Attempts;
 use crate::api::look::Look;
-use crate::diag::error::{Error, ErrorKind};
 use crate::diag::foreign::client_errors;
-use crate::util::io_thread;
-use crate::util::timeouts::{Deadline, display};
 
 /// The pause after the first attempt, and the longest pause between two attempts.
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);

@@ -7,6 +7,15 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_base::util::timeouts::{Deadline, UNLIMITED};
+use peer_node::api::mailbox::Mailboxes;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::diag::panic::Record;
+use peer_node::node;
+
 use super::barriers::Barriers;
 use super::console::{Console, Line, Show};
 use super::incidents::Incidents;
@@ -15,25 +24,17 @@ use super::panics::Panics;
 use super::peers::Peers;
 use super::printed_panics::PrintedPanic;
 use super::program;
-use crate::api::mailbox::Mailboxes;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
 use crate::diag::caveat::Caveats;
-use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::diag::fault_band::{BandSpan, FaultBand};
 use crate::diag::labels::Labels;
 use crate::diag::leak::Leak;
-use crate::diag::panic::Record;
 use crate::net::ScopeNetwork;
-use crate::node;
 use crate::origin::{self, Peer, ScopedNames, Snapshot, Start};
 use crate::process::host::Stay;
 use crate::resources::Resources;
 use crate::util::bounded_log::BoundedLog;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::name;
-use crate::util::timeouts::{Deadline, UNLIMITED};
 
 /// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
 /// shutdown policies.

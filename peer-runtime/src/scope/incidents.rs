@@ -4,11 +4,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::util::mutex::Mutex;
+
 use super::printed_panics::PrintedPanic;
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Verdict;
-use crate::util::mutex::Mutex;
 
 /// How many received panics are kept.
 const PANICS: usize = 256;

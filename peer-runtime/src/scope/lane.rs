@@ -6,9 +6,10 @@ use std::collections::VecDeque;
 use std::panic::Location;
 use std::time::Instant;
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::truncate;
+
 use crate::util::bounded_log::BoundedLog;
-use crate::util::mutex::Mutex;
-use crate::util::truncate;
 
 /// The memory limit for recorded lines, in bytes. The oldest lines are dropped first.
 const OUTPUT: usize = 1 << 20;

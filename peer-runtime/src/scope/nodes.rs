@@ -6,14 +6,15 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
+use peer_base::util::name;
+use peer_base::util::timeouts::CALL;
+use peer_node::diag::error::Error;
+use peer_node::protocol::registry::RemoteFn;
+
 use super::current::{self, start_link};
 use super::handle::Scope;
 use crate::api::options::StartOptions;
-use crate::diag::error::Error;
 use crate::origin::{Peer, Start};
-use crate::protocol::registry::RemoteFn;
-use crate::util::name;
-use crate::util::timeouts::CALL;
 
 /// The nodes of a test: booted, linked, and named after the test.
 ///

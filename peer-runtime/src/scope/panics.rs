@@ -4,11 +4,12 @@
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::truncate;
+use peer_node::diag::panic::{Frames, Record};
+
 use super::console::{Line, LineKind};
-use crate::diag::panic::{Frames, Record};
 use crate::util::bounded_log::BoundedLog;
-use crate::util::mutex::Mutex;
-use crate::util::truncate;
 
 /// The maximum number of panics kept. Code that catches its panics can produce any number of them.
 const KEPT: usize = 256;

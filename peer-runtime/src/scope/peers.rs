@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use crate::diag::error::Error;
 use crate::origin::{Incarnation, Peer, Snapshot};
 use crate::process::host::Stay;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;

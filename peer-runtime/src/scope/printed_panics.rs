@@ -4,8 +4,9 @@
 use std::fmt;
 use std::time::Instant;
 
+use peer_base::util::truncate;
+
 use crate::diag::foreign::printed_panic::printed_location;
-use crate::util::truncate;
 
 /// The maximum number of panics kept. A peer that catches its panics can print any number of them.
 const KEPT: usize = 256;

@@ -2,11 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
+use peer_base::util::mutex::Mutex;
+use peer_node::node;
+
 use super::console::Console;
-use crate::node;
 use crate::os;
 use crate::resources::Resources;
-use crate::util::mutex::Mutex;
 
 /// The pid of the process that owns the directory, and that process's resources and console.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Console>)> = OnceLock::new();

@@ -2,10 +2,11 @@
 
 use std::sync::Weak;
 
-use crate::api::mailbox::Message;
-use crate::diag::error::Error;
+use peer_base::util::mutex::Mutex;
+use peer_node::api::mailbox::Message;
+use peer_node::diag::error::Error;
+
 use crate::origin::{self, Handle, Peer};
-use crate::util::mutex::Mutex;
 
 /// The peers of this process that are still in use.
 static PEERS: Mutex<Vec<Weak<Handle>>> = Mutex::new(Vec::new());

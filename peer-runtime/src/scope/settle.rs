@@ -4,13 +4,14 @@
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::READ;
+use peer_node::diag::panic::Record;
+
 use super::handle::Scope;
 use super::{current, survivors};
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::diag::panic::Record;
 use crate::origin::{self, Incarnation};
-use crate::util::io_thread;
-use crate::util::timeouts::READ;
 
 /// How long a failing test waits for peers that are exiting at the moment of the failure.
 const SETTLED: Duration = Duration::from_millis(50);

@@ -3,11 +3,12 @@
 
 use std::sync::Weak;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::mutex::Mutex;
+
 use super::handle::Scope;
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::origin::Handle;
-use crate::util::mutex::Mutex;
 
 /// Each stale handle, with a line of text that describes it.
 static STALE: Mutex<Vec<(Weak<Handle>, String)>> = Mutex::new(Vec::new());

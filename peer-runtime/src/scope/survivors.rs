@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::util::mutex::Mutex;
+
 use super::console::Line;
 use super::handle::Scope;
 use super::peers::Process;
@@ -14,7 +16,6 @@ use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Verdict;
 use crate::origin::{Incarnation, Snapshot};
-use crate::util::mutex::Mutex;
 
 /// The scopes that have survivors, oldest first.
 static SCOPES: Mutex<Vec<Scope>> = Mutex::new(Vec::new());

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use std::time::SystemTime;
 use std::{env, fs};
 
-use crate::util::name;
+use peer_base::util::name;
 
 /// Nextest writes this file into the target directory of an archive.
 const ARCHIVE: &str = "nextest/binaries-metadata.json";

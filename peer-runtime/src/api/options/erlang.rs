@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use crate::diag::error::{Error, ErrorKind, Operation};
-use crate::distribution::{Member, Node};
-use crate::util::sanitize;
+use peer_base::util::sanitize;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::distribution::{Member, Node};
 
 /// The options of a peer that is an Erlang or Elixir node. Needs the feature `erlang`, and an installation of OTP 25 or
 /// later.

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
+use peer_base::util::setting;
+
 use super::Exec;
-use crate::util::setting;
 
 /// The environment variable that sets the default for [`Host::timeout`].
 const TIMEOUT: &str = "PEER_HOST_TIMEOUT";

@@ -6,9 +6,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::util::timeouts::display;
 use serde::{Deserialize, Serialize};
-
-use crate::util::timeouts::display;
 
 /// The control connection between origin and peer. When it closes, the peer ends.
 ///

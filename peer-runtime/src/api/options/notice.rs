@@ -3,11 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{BOOT, Deadline, HALT, display};
+use peer_node::diag::error::{Error, ErrorKind};
 use tokio::sync::mpsc;
-
-use crate::diag::error::{Error, ErrorKind};
-use crate::util::io_thread;
-use crate::util::timeouts::{BOOT, Deadline, HALT, display};
 
 /// How the start of a peer waits for its boot. Mirrors OTP's `wait_boot()`.
 ///

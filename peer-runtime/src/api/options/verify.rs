@@ -5,11 +5,12 @@ use std::fmt::Display;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
+use peer_base::util::name;
+use peer_base::util::setting;
+use peer_base::util::timeouts::display;
+use peer_node::diag::error::Error;
+
 use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOptions};
-use crate::diag::error::Error;
-use crate::util::name;
-use crate::util::setting;
-use crate::util::timeouts::display;
 
 /// The minimum time-out that a shutdown policy accepts, as in OTP.
 const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::display;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
+
 use super::host_failure::HostFailure;
 use super::spawn_problem::SpawnProblem;
-use crate::diag::error::{Error, ErrorKind, Operation};
-use crate::diag::reason::Reason;
-use crate::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {

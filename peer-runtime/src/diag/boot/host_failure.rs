@@ -5,9 +5,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::diag::reason::Reason;
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::display;
+
 use crate::util::cargo;
-use crate::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostFailure {

@@ -1,6 +1,6 @@
 //! Recognises what a test's error message says about the servers. Each client library uses its own wording.
 
-use crate::util::truncate;
+use peer_base::util::truncate;
 
 /// The phrases with which clients report a time-out. A socket time-out appears as `EAGAIN`.
 const TIMEOUTS: [&str; 15] = [

@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use peer_base::diag::location::Location;
+use peer_base::diag::reason::Reason;
+use peer_base::util::truncate;
+use peer_node::diag::panic::ABORTING;
+
 use super::printed_panic::printed_location;
-use crate::diag::location::Location;
-use crate::diag::panic::ABORTING;
-use crate::diag::reason::Reason;
-use crate::util::truncate;
 
 /// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const LONGEST: usize = 300;

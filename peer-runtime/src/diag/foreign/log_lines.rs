@@ -10,9 +10,10 @@ mod wording;
 
 use std::borrow::Cow;
 
+use peer_base::util::truncate;
+
 use self::formats::{Entry, Level};
 use super::logged_panic::logged;
-use crate::util::truncate;
 
 /// The maximum number of bytes that are examined in each line.
 const READ: usize = 4 << 10;

@@ -1,7 +1,7 @@
 //! Finds source locations in text: in messages, in backtraces, and in replies from nodes that run another release or
 //! Erlang.
 
-use crate::diag::location::Location;
+use peer_base::diag::location::Location;
 
 /// Extracts the source location from a text such as ``at src/kv.rs:7:5 in `Mutex::lock` ``.
 pub(crate) fn location(place: &str) -> Option<Location> {

@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::threads;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
 use tokio::sync::oneshot;
 
 use super::controller::{Call, Controller, Job};
@@ -13,8 +16,6 @@ use super::faults::{Faults, Switches};
 use super::image::Image;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-use crate::diag::error::{Error, ErrorKind, Operation};
-use crate::diag::node_id::NodeId;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
@@ -22,7 +23,6 @@ use crate::os::disk::is_plain_write;
 use crate::os::interception::ListenerInbox;
 use crate::os::seccomp::{Answer, Listener};
 use crate::process::client::{SpawnRequest, Spawned};
-use crate::util::threads;
 
 #[derive(Clone)]
 pub(crate) struct Device {

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts::display;
+
 use crate::api::owner::{Owner, PeerEvent};
 use crate::diag::caveat::{Caveat, Doubt};
 use crate::diag::fault_band::FaultBand;
-use crate::diag::node_id::NodeId;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
-use crate::util::timeouts::display;
 
 const FULL: &str = "the disk is full";
 

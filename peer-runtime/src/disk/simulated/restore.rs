@@ -9,12 +9,13 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use peer_base::util::name::random_name;
+
 use super::content::{Content, Difference};
 use super::image::Image;
 use super::live::{self, about};
 use crate::disk::loss::{FileLoss, NameChange, PowerLoss};
 use crate::os::disk::{Inode, InodeId, is_mount_point};
-use crate::util::name::random_name;
 
 /// A file, or any other non-directory, that survives the power loss.
 struct Survivor<'a> {

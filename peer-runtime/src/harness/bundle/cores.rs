@@ -5,13 +5,13 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use object::{NativeEndian, elf};
+use peer_base::diag::reason::Reason;
+use peer_base::util::setting;
 use rustix::process::{Resource, getrlimit};
 
-use crate::diag::reason::Reason;
 use crate::diag::state::PeerState;
 use crate::origin::Footprint;
 use crate::os;
-use crate::util::setting;
 
 /// The environment variable that enables copying core files into bundles. Copying is opt-in because a core file
 /// contains the process environment, including the secrets of a CI job.

@@ -8,14 +8,15 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
+
 use super::{cores, run};
 use crate::diag::state::PeerState;
 use crate::origin::Footprint;
 use crate::os;
 use crate::util::files::{FetchedFile, is_log};
-use crate::util::io_thread;
-use crate::util::threads;
-use crate::util::timeouts::{self, Deadline, FILE_TIME};
 
 /// How long a failed attempt may copy files into its bundle.
 const COPY_FILES: Duration = Duration::from_secs(2);

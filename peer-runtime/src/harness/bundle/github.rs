@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Write};
 
+use peer_base::util::setting;
+
 use super::index::Entry;
 use super::run;
-use crate::util::setting;
 
 /// The environment variable that names the Markdown file which GitHub shows on the job's page.
 const SUMMARY: &str = "GITHUB_STEP_SUMMARY";

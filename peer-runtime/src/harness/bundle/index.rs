@@ -9,13 +9,13 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use peer_base::util::timeouts::BUNDLES_KEPT;
 use rustix::fs::{FlockOperation, flock};
 
 use super::page::{self, escaped};
 use super::run;
 use crate::os::secure_dir;
 use crate::resources;
-use crate::util::timeouts::BUNDLES_KEPT;
 
 /// The result of one attempt.
 pub(crate) struct Entry<'a> {

@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
+use peer_base::util::name;
+use peer_base::util::setting;
+use peer_base::util::timeouts::BUNDLES_KEPT;
+
 use super::page;
 use crate::os::processes::start_time;
 use crate::os::secure_dir;
 use crate::process::client;
 use crate::util::cargo;
-use crate::util::name;
-use crate::util::setting;
-use crate::util::timeouts::BUNDLES_KEPT;
 
 /// How many runs keep their bundles.
 const KEPT: usize = 10;

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::diag::location::Location;
+use peer_base::diag::location::Location;
+
 use crate::util::cargo;
 
 /// How many lines an excerpt has before and after its location.

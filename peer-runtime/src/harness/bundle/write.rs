@@ -4,10 +4,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use peer_base::util::name;
+
 use super::files::Files;
 use super::{page, run};
 use crate::scope::Attachment;
-use crate::util::name;
 
 /// The maximum number of bytes of a test name or node name that are used in a file name. File systems allow 255 bytes.
 const LONGEST: usize = 200;

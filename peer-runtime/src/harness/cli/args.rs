@@ -8,14 +8,14 @@ use clap::builder::{PathBufValueParser, Resettable, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
 use libtest_mimic::{ColorSetting, FormatSetting, Trial};
+use peer_base::util::name;
+use peer_base::util::setting;
 
 use super::hints;
 use crate::harness::declare::{ShouldPanic, Test};
 use crate::harness::report::{Format, ReportSettings};
 use crate::harness::settings::Settings;
 use crate::resources::slots;
-use crate::util::name;
-use crate::util::setting;
 
 const FORMATS: &[(&str, Format)] = &[
     ("pretty", Format::Pretty),

@@ -3,11 +3,11 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::harness::run::Cancel;
 use crate::os;
-use crate::util::io_thread;
 
 /// A SIGTERM that arrives this soon after the first interrupt is ignored as a duplicate: the `timeout` command signals
 /// both its child and the process group.

@@ -6,8 +6,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::SystemTime;
 
-use crate::diag::error::Error;
-use crate::diag::failure::{self, Failure};
+use peer_node::diag::error::Error;
+use peer_node::diag::failure::{self, Failure};
 
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]

@@ -2,16 +2,13 @@
 
 use std::time::Duration;
 
+use peer_node::protocol::registry::SourceLocation;
+
 use super::moment::Moment;
-use crate::protocol::registry::SourceLocation;
 
 /// Every `#[peer_group]` of this executable, and the arguments of `peer::main!`, if it has any.
-#[cfg(not(test))]
 #[linkme::distributed_slice]
 pub static GROUPS: [Group];
-/// Empty: the unit tests link this crate twice, and a link-time table may exist only once.
-#[cfg(test)]
-pub static GROUPS: [Group; 0] = [];
 
 /// A condition that stops repeating a test or a group. After each round, it is checked against the results of the
 /// direct children.

@@ -7,19 +7,16 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use peer_node::protocol::registry::SourceLocation;
+
 use super::body::{BodyError, Outcome};
 use super::fixture::{Kind, Value};
 use super::inputs::{Inputs, Requirement};
 use super::moment::Moment;
-use crate::protocol::registry::SourceLocation;
 
 /// Every hook of this executable.
-#[cfg(not(test))]
 #[linkme::distributed_slice]
 pub static HOOKS: [Hook];
-/// Empty: the unit tests link this crate twice, and a link-time table may exist only once.
-#[cfg(test)]
-pub static HOOKS: [Hook; 0] = [];
 
 /// The result of a hook: the fixture that it returned, if any, or its error.
 pub(crate) type HookResult = Result<Option<Value>, BodyError>;

@@ -3,9 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use crate::api::ip;
+use peer_node::api::ip;
+use peer_node::diag::error::Error;
+
 use crate::api::options::{Endpoint, NamedPorts};
-use crate::diag::error::Error;
 use crate::scope::{self, Scope};
 
 /// Describes a node of a `#[peer_test]` that has not started yet. A start option that is written as a closure receives

@@ -3,10 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use peer_node::api::barrier::Barrier;
+use peer_node::api::mailbox::Mailbox;
 use serde::Serialize;
-
-use crate::api::barrier::Barrier;
-use crate::api::mailbox::Mailbox;
 
 /// Identifies the node that runs the body of a `#[peer_test(nodes = 3, everywhere)]`, and lets the body communicate
 /// with the other nodes. It is the only parameter of such a test. Akka's multi-node tests and sbt's multi-jvm work in
@@ -97,14 +96,14 @@ impl Rank {
     ///
     /// See [`Rank`] for an example.
     pub fn barrier(&self, name: &str) -> Barrier {
-        crate::node::barrier(name).among_nodes()
+        peer_node::node::barrier(name).among_nodes()
     }
 
     /// Opens the mailbox `name` of this rank. Other ranks [`send`](Self::send) messages to it.
     ///
     /// See [`Rank`] for an example.
     pub fn mailbox<T>(&self, name: &str) -> Mailbox<T> {
-        crate::node::route::mailbox(name)
+        peer_node::node::route::mailbox(name)
     }
 
     /// Sends `message` to the mailbox `name` of the rank `to`, which may be this rank. The message is queued until it
@@ -121,7 +120,7 @@ impl Rank {
             let size = self.size();
             panic!("rank {to} does not exist: the test has {size} ranks, from 0 to {}", size.saturating_sub(1));
         };
-        crate::node::route::send_to_root(*home, name, &message);
+        peer_node::node::route::send_to_root(*home, name, &message);
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::util::timeouts;
+use peer_base::util::timeouts;
 
 /// The status of a test, which an `#[end_per_testcase]` hook can take as a parameter. It corresponds to `tc_status` in
 /// Common Test.

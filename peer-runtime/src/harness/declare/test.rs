@@ -4,23 +4,20 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use peer_node::diag::failure::Failure;
+use peer_node::protocol::registry::SourceLocation;
+
 use super::body::{BodyFuture, BodyResult};
 use super::group::Repeat;
 use super::inputs::{Inputs, Requirement};
 use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
 use crate::api::options::{Connection, Crashes, StartOptions};
-use crate::diag::failure::Failure;
 use crate::origin::Peer;
-use crate::protocol::registry::SourceLocation;
 
 /// Every `#[peer_test]` of this executable.
-#[cfg(not(test))]
 #[linkme::distributed_slice]
 pub static TESTS: [Test];
-/// Empty: the unit tests link this crate twice, and a link-time table may exist only once.
-#[cfg(test)]
-pub static TESTS: [Test; 0] = [];
 
 /// Whether a test must panic to pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,24 +5,24 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::PLACE;
+use peer_inspect::OwnThread;
+use peer_node::api::codec;
+use peer_node::api::mailbox::Address;
+use peer_node::diag::failure;
+use peer_node::diag::panic::{self, Skip};
+use peer_node::node;
+use peer_node::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
-use crate::api::codec;
-use crate::api::mailbox::Address;
-use crate::diag::failure;
-use crate::diag::panic::{self, Skip};
+use crate::harness::awaits;
 use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test, drive};
 use crate::harness::outcome::{Problem, RankError};
-use crate::node;
-use crate::node::awaits;
 use crate::os;
-use crate::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
 use crate::scope;
-use crate::stacks::OwnThread;
-use crate::util::mutex::Mutex;
-use crate::util::threads;
-use crate::util::timeouts::PLACE;
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 

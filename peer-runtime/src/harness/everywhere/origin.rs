@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::timeouts::{Deadline, NAMES, UNLIMITED};
+use peer_node::api::codec;
+use peer_node::api::mailbox::Mailbox;
+use peer_node::diag::error::Error;
+
 use super::node::{self, Comment, Job};
-use crate::api::codec;
-use crate::api::mailbox::Mailbox;
-use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Test};
 use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
 use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};
-use crate::util::io_thread::{self, Pending};
-use crate::util::timeouts::{Deadline, NAMES, UNLIMITED};
 
 /// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may be
 /// the first cause.
@@ -57,7 +58,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
 
 impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
-        let comments = crate::node::route::mailbox::<Comment>(COMMENTS);
+        let comments = peer_node::node::route::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // Each node has sent its `home` number, which is part of its mailbox addresses, in its hello message.
         let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();

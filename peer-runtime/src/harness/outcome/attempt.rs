@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::span::Span;
+use peer_node::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
+
 use super::collect::Failure;
 use super::first_cause::{Class, Counted, FirstCause};
 use super::peers::Peers;
@@ -11,8 +14,6 @@ use super::problem::Problem;
 use super::ranking::{self, Diagnosis};
 use super::replay::Replay;
 use crate::diag::labels::Labels;
-use crate::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
-use crate::diag::span::Span;
 use crate::net::NetworkReport;
 use crate::scope::{self, Attachment, Line, Scope, lane};
 

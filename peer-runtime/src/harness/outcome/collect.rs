@@ -2,19 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+use peer_base::diag::location::Location;
+use peer_base::diag::reason::Reason;
+use peer_inspect::hang::{Chain, Hang};
+use peer_node::diag::error::Error;
+
 use super::evidence::{Call, Evidence, Exit, Panic, Relation, Returned, Role, Symptom};
 use super::node_facts::NodeFacts;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::diag::error::Error;
 use crate::diag::foreign::client_errors::{self, mentions};
 use crate::diag::foreign::places;
-use crate::diag::location::Location;
-use crate::diag::reason::Reason;
 use crate::origin::Snapshot;
 use crate::scope::{Line, PrintedPanic, Scope, UnlinkedExit};
-use crate::stacks::hang::{Chain, Hang};
 
 /// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
 const AT_ONCE: Duration = Duration::from_millis(250);
@@ -167,12 +168,12 @@ impl Failure<'_> {
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.
 fn is_abort_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref().is_some_and(|message| crate::diag::panic::ABORTING.contains(&message))
+    panic.message.as_deref().is_some_and(|message| peer_node::diag::panic::ABORTING.contains(&message))
         || panic.location.contains("core/src/panicking.rs")
 }
 
 /// Whether this panic is the standard library's notice that the preceding panic happened while its thread was already
 /// unwinding.
 fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref() == Some(crate::diag::panic::IN_CLEANUP)
+    panic.message.as_deref() == Some(peer_node::diag::panic::IN_CLEANUP)
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use peer_inspect::hang::{Chain, Hang};
+
 use super::node_facts::NodeFacts;
-use crate::diag::location::Location;
-use crate::diag::node_id::NodeId;
-use crate::stacks::hang::{Chain, Hang};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Evidence {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use peer_inspect::hang::{Chain, Cycle, End, Missing, Party, Request};
+
 use super::evidence::{Call, Exit, Panic, Returned};
 use super::node_facts::NodeFacts;
-use crate::diag::location::Location;
-use crate::diag::node_id::NodeId;
-use crate::stacks::hang::{Chain, Cycle, End, Missing, Party, Request};
 
 /// The diagnosis that a report prints before the failure that the test saw.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

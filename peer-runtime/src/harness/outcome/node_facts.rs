@@ -10,8 +10,8 @@ use std::time::Duration;
 pub(crate) use self::error_lines::{ErrorLine, ErrorLines};
 pub(crate) use self::pressure::Pressure;
 pub(crate) use self::readings::Readings;
-use crate::diag::node_id::NodeId;
 use crate::scope::Line;
+use peer_base::diag::node_id::NodeId;
 
 /// The notable facts about the nodes of a test. Healthy nodes have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

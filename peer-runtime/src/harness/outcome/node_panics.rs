@@ -4,19 +4,20 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::diag::backtrace::users_location;
+use peer_base::diag::backtrace::users_location;
+use peer_base::diag::location::Location;
+use peer_base::diag::stack_frame::StackFrame;
+use peer_base::util::sanitize;
+use peer_base::util::timeouts::Deadline;
+use peer_base::util::truncate;
+use peer_inspect::Stacks;
+use peer_node::diag::panic::{self, LIST, Listed};
+
 use crate::diag::foreign::logged_panic;
 use crate::diag::foreign::printed_panic;
-use crate::diag::location::Location;
-use crate::diag::panic::{self, LIST, Listed};
-use crate::diag::stack_frame::StackFrame;
 use crate::origin::Snapshot;
 use crate::scope::{Line, PrintedPanic, Scope};
-use crate::stacks::Stacks;
 use crate::util::cargo;
-use crate::util::sanitize;
-use crate::util::timeouts::Deadline;
-use crate::util::truncate;
 
 /// How long the nodes of a failed test may take to list their panics.
 const PANIC_LIST: Duration = Duration::from_millis(500);

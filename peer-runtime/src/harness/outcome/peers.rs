@@ -2,16 +2,17 @@
 
 use std::time::Instant;
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts::{Deadline, QUESTIONS};
+use peer_inspect::{Functions, Stacks, Watch};
+use peer_node::protocol::registry;
+
 use super::node_facts::Readings;
 use super::node_panics::NodePanics;
 use super::problem::Problem;
 use crate::diag::fault_band::BandSpan;
-use crate::diag::node_id::NodeId;
 use crate::origin::Snapshot;
-use crate::protocol::registry;
 use crate::scope::Scope;
-use crate::stacks::{Functions, Stacks, Watch};
-use crate::util::timeouts::{Deadline, QUESTIONS};
 
 /// The peers as they were when the attempt ended.
 #[derive(Clone, Default)]

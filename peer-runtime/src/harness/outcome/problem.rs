@@ -4,14 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use peer_base::util::timeouts;
+use peer_node::diag::error::Error;
+
 use super::rank_failure::RankFailure;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::diag::error::Error;
 use crate::diag::foreign::client_errors::mentions_timeout;
 use crate::diag::leak::Leak;
 use crate::harness::declare::BodyError;
 use crate::scope::Panicked;
-use crate::util::timeouts;
 
 /// Why an attempt of a test or a hook did not pass.
 #[derive(Clone, Debug)]

@@ -3,10 +3,9 @@
 use std::fmt;
 use std::time::SystemTime;
 
+use peer_node::diag::error::Error;
+use peer_node::diag::panic::RemotePanic;
 use serde::{Deserialize, Serialize};
-
-use crate::diag::error::Error;
-use crate::diag::panic::RemotePanic;
 
 /// Why the body did not pass, as its node reports it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -117,7 +116,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::diag::error::ErrorKind;
+    use peer_node::diag::error::ErrorKind;
 
     #[test]
     fn failures_sort_before_skips_and_lost_nodes_first() {

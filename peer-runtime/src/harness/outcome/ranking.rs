@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use peer_base::diag::node_id::NodeId;
+use peer_inspect::hang::{Chain, Cycle, End, Party, State, WayOut};
+
 use super::evidence::{Evidence, Exit, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
 use super::node_facts::NodeFacts;
-use crate::diag::node_id::NodeId;
-use crate::stacks::hang::{Chain, Cycle, End, Party, State, WayOut};
 
 #[cfg(test)]
 mod tests;

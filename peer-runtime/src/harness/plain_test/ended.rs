@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use peer_base::util::mutex::Mutex;
+
 use super::conclusion::{Conclusion, Facts, Run, judge};
 use super::{evidence, outputs};
 use crate::harness::declare::BodyError;
@@ -9,7 +11,6 @@ use crate::harness::event::Note;
 use crate::harness::outcome::{AttemptOutcome, Problem};
 use crate::harness::report::{self, PlainReport};
 use crate::scope::Scope;
-use crate::util::mutex::Mutex;
 
 /// The maximum total size, in bytes, of the directories that are kept until process exit for tests without a sign of
 /// failure. A directory that does not fit is removed at once.

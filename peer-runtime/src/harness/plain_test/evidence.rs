@@ -1,9 +1,10 @@
 //! Collects the outcome of a plain test. As for a `#[peer_test]`, there are two steps: a snapshot at the failure, and a
 //! diagnosis when the failure is reported.
 
+use peer_base::util::io_thread;
+
 use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
 use crate::scope::{self, Scope};
-use crate::util::io_thread;
 
 /// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also captures the peers'
 /// stacks.

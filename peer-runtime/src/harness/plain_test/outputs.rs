@@ -3,11 +3,12 @@
 
 use std::fmt::Write;
 
+use peer_base::util::mutex::Mutex;
+
 use crate::harness::event::Note;
 use crate::harness::report;
 use crate::scope::{self, Line};
 use crate::util::bounded_log::BoundedLog;
-use crate::util::mutex::Mutex;
 
 /// How many lines are kept from the end of each test's output.
 const LINES: usize = 1_000;

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, threads};
+use peer_inspect::Watch;
+
 use super::ended::{self, Ended};
 use super::{evidence, thread};
 use crate::api::options::Crashes;
@@ -12,9 +16,6 @@ use crate::harness::outcome::{Peers, Problem};
 use crate::harness::report::{self, Libtest, PlainReport};
 use crate::harness::run::caveats;
 use crate::scope::Scope;
-use crate::stacks::Watch;
-use crate::util::mutex::Mutex;
-use crate::util::{io_thread, threads};
 
 /// The maximum number of panics per test that are reported immediately. A test that catches its panics may panic any
 /// number of times.

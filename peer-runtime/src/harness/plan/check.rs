@@ -1,9 +1,10 @@
 //! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and fixture parameters
 //! that no init hook provides.
 
+use peer_node::protocol::registry::SourceLocation;
+
 use super::tree::{Branch, Item};
 use crate::harness::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
-use crate::protocol::registry::SourceLocation;
 use crate::scope::Nodes;
 
 /// Returns an error message for each mistake in the declarations. `suite` must be the plan that contains all tests.

@@ -1,7 +1,8 @@
 //! The plan as a tree: the groups with their hooks and tests, in source order.
 
+use peer_node::protocol::registry::SourceLocation;
+
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
-use crate::protocol::registry::SourceLocation;
 
 /// A group and everything in it. The outermost group is the suite, and so the whole plan.
 pub(crate) struct Branch {

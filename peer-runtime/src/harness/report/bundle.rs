@@ -7,6 +7,9 @@ mod timeline;
 use std::collections::HashMap;
 use std::path::PathBuf;
 
+use peer_base::util::setting;
+use peer_base::util::truncate;
+
 use self::summary::Summary;
 use self::timeline::Timeline;
 use super::render::nodes::seconds;
@@ -21,8 +24,6 @@ use crate::harness::outcome::{AttemptOutcome, Peers, Problem, Verdict};
 use crate::harness::running;
 use crate::origin::{Description, Snapshot};
 use crate::scope::Line;
-use crate::util::setting;
-use crate::util::truncate;
 
 /// The maximum number of bytes of output in a bundle. The newest lines are kept.
 const OUTPUT: usize = 4 << 20;

@@ -76,7 +76,7 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
             super::bundle::of_exit(&why);
             drop(written);
         };
-        let _ = crate::util::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
+        let _ = peer_base::util::threads::spawn("peer-bundle", write).map(|_| done.recv_timeout(EXIT_REPORTED));
     }
     if let Some(sink) = SINK.get() {
         let (printed, reported) = mpsc::sync_channel(1);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, process};
 
+use peer_base::util::name;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString};
 
 use super::message::Message;
@@ -15,7 +16,6 @@ use super::render::result::{Rendered, skip_reason};
 use super::terminal::Terminal;
 use crate::harness::event::Event;
 use crate::harness::outcome::Verdict;
-use crate::util::name;
 
 pub(super) struct JUnit {
     /// The path as the user gave it, for error messages.

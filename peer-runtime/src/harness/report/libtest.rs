@@ -6,6 +6,9 @@
 
 use std::io::{self, IsTerminal};
 
+use peer_base::util::timeouts::debugged;
+use peer_base::util::{sanitize, setting};
+
 use super::plain;
 use super::render::notes;
 use super::render::palette::Palette;
@@ -15,8 +18,6 @@ use crate::harness::declare::ShouldPanic;
 use crate::harness::event::{Event, Finished};
 use crate::harness::outcome::Problem;
 use crate::harness::settings;
-use crate::util::timeouts::debugged;
-use crate::util::{sanitize, setting};
 
 fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))

@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use peer_base::util::sanitize;
+
 use super::plain;
 use super::render::notes;
 use super::render::palette::Palette;
@@ -10,7 +12,6 @@ use super::render::result::Rendered;
 use crate::harness::event::Finished;
 use crate::harness::outcome::{AttemptOutcome, Problem, Verdict};
 use crate::harness::runner;
-use crate::util::sanitize;
 
 pub(crate) struct PlainReport {
     finished: Finished,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use peer_base::util::timeouts;
 
 use super::render::palette::Palette;
 use crate::harness::event::{Event, Running};
-use crate::util::timeouts::{self};
 
 /// The minimum interval between two redraws of the progress line.
 const REDRAW: Duration = Duration::from_millis(100);

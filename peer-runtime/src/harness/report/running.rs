@@ -1,12 +1,13 @@
 //! Shows what the running tests are doing.
 
+use peer_base::util::timeouts::{Deadline, QUESTIONS};
+
 use super::plain;
 use super::render::nodes::seconds;
 use super::render::notes::Activity;
 use crate::harness::event::Running;
 use crate::harness::outcome::Peers;
 use crate::harness::running;
-use crate::util::timeouts::{Deadline, QUESTIONS};
 
 /// Prints the activity and the stacks of the nodes of all running tests and hooks.
 pub(crate) fn print_running() {

@@ -6,11 +6,11 @@ use std::os::fd::AsFd;
 
 use anstream::{AutoStream, ColorChoice};
 use indicatif::{ProgressBar, ProgressStyle};
+use peer_base::util::sanitize;
+use peer_base::util::setting;
 
 use super::render::palette::Palette;
 use super::settings::{Format, ReportSettings};
-use crate::util::sanitize;
-use crate::util::setting;
 
 pub(super) struct Terminal {
     out: Box<dyn Write + Send>,

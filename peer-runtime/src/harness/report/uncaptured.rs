@@ -4,13 +4,14 @@
 use std::fs::File;
 use std::io::{IsTerminal, Write};
 
+use peer_base::util::sanitize;
+
 use super::plain;
 use super::render::notes;
 use super::render::result::{Rendered, skip_reason};
 use crate::harness::event::Note;
 use crate::harness::outcome::Verdict;
 use crate::os::{self, processes};
-use crate::util::sanitize;
 
 /// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines
 /// when it redraws.

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts;
+
 use super::booting::Booting;
 use super::cancel::Cancel;
 use super::caveats;
@@ -15,8 +18,6 @@ use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
 use crate::harness::outcome::{AttemptOutcome, Blocked, Problem, passes};
 use crate::scope::{Scope, Show};
-use crate::util::mutex::Mutex;
-use crate::util::timeouts;
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]

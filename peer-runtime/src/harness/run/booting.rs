@@ -5,8 +5,9 @@ use std::pin::Pin;
 use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
 
+use peer_node::diag::error::Error;
+
 use crate::api::options::StartOptions;
-use crate::diag::error::Error;
 use crate::harness::declare::{BodyError, Each, Member, Test};
 use crate::harness::outcome::Problem;
 use crate::origin::{AfterRestart, Handle, Peer};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
 use tokio::sync::watch;
 
 use crate::process::client;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline};
 
 type Callback = Box<dyn Fn() + Send + Sync>;
 

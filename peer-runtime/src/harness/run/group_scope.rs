@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use peer_base::util::{io_thread, timeouts};
+
 use super::cancel::Cancel;
 use super::caveats;
 use super::worker::{Job, Purpose, Worker};
@@ -13,7 +15,6 @@ use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpe
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::{AttemptOutcome, Blocked, Peers, Problem};
 use crate::scope::{Scope, Show};
-use crate::util::{io_thread, timeouts};
 
 /// Why the scope of a group ends.
 const FINISHED: &str = "its group has finished";

@@ -7,9 +7,10 @@
 
 use std::sync::Arc;
 
+use peer_base::util::mutex::{Condvar, Mutex};
+
 use super::cancel::{Cancel, Subscription};
 use crate::resources::slots::{self, Wait};
-use crate::util::mutex::{Condvar, Mutex};
 
 /// Grants the slots of a run, or of a group's reservation. Only one thread requests slots, so they are granted in the
 /// order of its requests.

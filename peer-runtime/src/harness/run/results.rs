@@ -4,12 +4,13 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+
 use crate::harness::declare::Test;
 use crate::harness::event::{Event, EventSink, Finished, Running, Summary, UnitKind};
 use crate::harness::outcome::{AttemptOutcome, Problem, SkippedBy, Verdict};
 use crate::harness::running;
 use crate::scope::Scope;
-use crate::util::mutex::Mutex;
 
 pub(super) struct Results<'a> {
     sink: &'a EventSink,

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+
 use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
 use super::group_scope::GroupScope;
@@ -20,7 +22,6 @@ use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};
 use crate::scope::{Scope, Show};
-use crate::util::mutex::Mutex;
 
 /// The time limit of a test without a `timetrap` of its own.
 const TIMETRAP: Duration = Duration::from_secs(60);

@@ -9,20 +9,20 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
+use peer_base::util::setting;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
+use peer_inspect::OwnThread;
+use peer_node::diag::panic::{self, Skip};
 use tokio::sync::Notify;
 
 use super::cancel::{Cancel, Subscription};
 use crate::api::observation::Poller;
-use crate::diag::panic::{self, Skip};
+use crate::harness::awaits;
 use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value, drive};
 use crate::harness::outcome::{PanicProblem, Peers, Problem};
-use crate::node::awaits;
 use crate::scope::{self, Scope, Show};
-use crate::stacks::OwnThread;
-use crate::util::io_thread;
-use crate::util::setting;
-use crate::util::threads;
-use crate::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
 
 /// How long an abandoned test, such as one that exceeded its timetrap, gets to drop the values that it owns. After this
 /// time, its end hooks run anyway.

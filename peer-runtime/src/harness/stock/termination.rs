@@ -5,14 +5,14 @@ use std::io::Read;
 use std::os::unix::net::UnixStream;
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 
+use peer_base::util::threads;
+use peer_base::util::timeouts::INTERRUPT_GRACE;
 use rustix::process::Signal;
 
 use crate::harness::report;
 use crate::harness::run::Cancel;
 use crate::harness::runner;
 use crate::os;
-use crate::util::threads;
-use crate::util::timeouts::INTERRUPT_GRACE;
 
 /// How many tests have started and are not reported yet.
 static UNREPORTED: Mutex<usize> = Mutex::new(0);

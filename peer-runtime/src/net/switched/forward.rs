@@ -4,13 +4,13 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use peer_base::util::io_thread;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::joining::connect_from;
 use crate::api::options::Endpoint;
-use crate::util::io_thread;
 
 /// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the forwarding task.
 pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {

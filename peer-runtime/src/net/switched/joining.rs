@@ -3,13 +3,13 @@
 use std::io;
 use std::net::SocketAddr;
 
+use peer_node::api::ip;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
 use socket2::{Domain, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
 use super::network::{Network, unblocked};
-use crate::api::ip;
 use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartOptions};
-use crate::diag::error::{Error, ErrorKind, Operation};
 use crate::process::client::SpawnRequest;
 
 const PROXIES: [&str; 6] = ["http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];

@@ -9,6 +9,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
+use peer_node::diag::error::{Error, ErrorKind};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -20,13 +24,9 @@ use super::protocol::{self, Request, SWITCH, Setup};
 use super::rule::Hosts;
 use super::subnet::{NODES, Subnet};
 use crate::api::options::{Endpoint, StartOptions};
-use crate::diag::error::{Error, ErrorKind};
 use crate::os;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned};
 use crate::process::launch;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::setting;
 
 /// How long a switch may take to answer.
 const ANSWER: Duration = Duration::from_secs(30);

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
+use peer_node::diag::error::{Error, ErrorKind};
+
 use super::joining;
 use super::network::Network;
 use super::session::Session;
 use crate::api::options::{Endpoint, StartOptions};
-use crate::diag::error::{Error, ErrorKind};
 use crate::net::report::NetworkReport;
 use crate::os;
-use crate::util::mutex::Mutex;
-use crate::util::setting;
 
 /// The environment variable that can turn the seccomp filter off.
 const FILTER: &str = "PEER_NET_FILTER";

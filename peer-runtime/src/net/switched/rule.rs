@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use peer_base::util::timeouts;
 use serde::{Deserialize, Serialize};
-
-use crate::util::timeouts;
 
 /// The maximum delay and jitter. For a longer outage, a test should use a cut.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);

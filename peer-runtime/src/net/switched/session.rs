@@ -6,6 +6,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::{Error, ErrorKind};
 use tokio::task::AbortHandle;
 
 use super::network::{Network, unblocked};
@@ -14,10 +16,8 @@ use super::rule::{Hosts, Rule};
 use super::subnet::NODES;
 use super::{forward, traffic};
 use crate::api::options::Endpoint;
-use crate::diag::error::{Error, ErrorKind};
 use crate::diag::fault_band::FaultBand;
 use crate::net::report::NetworkReport;
-use crate::util::mutex::Mutex;
 
 #[derive(Debug)]
 pub(crate) struct Session {

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::diag::error::{Class, Exception};
-use crate::distribution::encoded;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::Deadline;
+use peer_node::diag::error::{Class, Exception};
+use peer_node::distribution::encoded;
+use peer_node::protocol::wire::message::{self, Function, Refusal, ToPeer};
+use peer_node::term::{self, Atom, Term};
+
 use crate::origin::connection;
 use crate::origin::incarnation::Incarnation;
 use crate::origin::pending_calls::{CallAnswer, QUESTION};
-use crate::protocol::wire::message::{self, Function, Refusal, ToPeer};
-use crate::term::{self, Atom, Term};
-use crate::util::io_thread;
-use crate::util::timeouts::Deadline;
 
 /// Time limit for the Erlang node to format an exception as text.
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);

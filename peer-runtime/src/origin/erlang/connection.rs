@@ -3,21 +3,21 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::name;
+use peer_node::protocol::erlang::packets::Packets;
+use peer_node::protocol::erlang::wire::{Decoder, Encoder, Framing, read_to_origin, too_large, write_to_peer};
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
+use peer_node::protocol::wire::message::ToOrigin;
 use tokio::task::JoinHandle;
 
 use super::{calls, distribution, io_server};
 use crate::api::options::Connection;
-use crate::diag::reason::Reason;
 use crate::origin::connection::{self, ConnectionContext, ConnectionEvent, FrameReader};
-use crate::protocol::erlang::packets::Packets;
-use crate::protocol::erlang::wire::{Decoder, Encoder, Framing, read_to_origin, too_large, write_to_peer};
 use crate::protocol::link::handshake::Hello;
-use crate::protocol::link::reader::Reader;
 use crate::protocol::link::tcp::Listener;
-use crate::protocol::wire::frame::Stream;
-use crate::protocol::wire::message::ToOrigin;
-use crate::util::io_thread;
-use crate::util::name;
 
 /// Attaches the origin's ends of the node's pipes.
 pub(in crate::origin) fn attach(

@@ -5,18 +5,18 @@ use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
+use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::name;
+use peer_base::util::timeouts::{Deadline, UNLIMITED};
+use peer_node::diag::error::Error;
+use peer_node::distribution::gen_server::{self, Request};
+use peer_node::distribution::{self, Event, NodeEvent, Outcome, Process};
+use peer_node::protocol::erlang::packets::Packets;
+use peer_node::term::reader::Reader;
+use peer_node::term::{Atom, Pid, Term, writer};
 use tokio::sync::Mutex;
 
-use crate::diag::error::Error;
-use crate::distribution::gen_server::{self, Request};
-use crate::distribution::{self, Event, NodeEvent, Outcome, Process};
 use crate::origin::connection::{ConnectionContext, ConnectionEvent};
-use crate::protocol::erlang::packets::Packets;
-use crate::term::reader::Reader;
-use crate::term::{Atom, Pid, Term, writer};
-use crate::util::io_thread::{self, Pending};
-use crate::util::name;
-use crate::util::timeouts::{Deadline, UNLIMITED};
 
 /// Returns the origin's own distribution node, which serves peers whose options name no cluster. For each cookie, there
 /// is one such node for short names and one for long names. The default cookie is random.

@@ -7,16 +7,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::util::timeouts::CALL;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::wire::message::Function;
+use peer_node::term::{Atom, Charlist, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::super::call::Call;
 use super::super::incarnation::Incarnation;
 use super::super::send;
-use crate::diag::error::{Error, ErrorKind};
-use crate::protocol::wire::message::Function;
-use crate::term::{Atom, Charlist, Term};
-use crate::util::timeouts::CALL;
 
 const EVAL: &str = "eval";
 

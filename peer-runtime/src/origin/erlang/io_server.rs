@@ -5,17 +5,18 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{CALL, Deadline};
+use peer_node::protocol::wire::message::{self, ToPeer};
+use peer_node::term::printed::Printed;
+use peer_node::term::reader::Reader;
+use peer_node::term::{self, Atom, Term};
+
 use super::super::incarnation::Incarnation;
 use super::super::output::Source;
 use super::super::pending_calls::CallAnswer;
 use super::calls::{call, call_encoded};
 use crate::api::options::Input;
-use crate::protocol::wire::message::{self, ToPeer};
-use crate::term::printed::Printed;
-use crate::term::reader::Reader;
-use crate::term::{self, Atom, Term};
-use crate::util::io_thread;
-use crate::util::timeouts::{CALL, Deadline};
 
 fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))

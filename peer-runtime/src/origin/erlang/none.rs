@@ -3,17 +3,17 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
+use peer_base::util::timeouts::Deadline;
+use peer_node::diag::error::Error;
 use tokio::task::JoinHandle;
 
 use crate::api::options::StartOptions;
-use crate::diag::error::Error;
 use crate::origin::connection::ConnectionContext;
 use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
 use crate::origin::incarnation::Incarnation;
 use crate::process::client::SpawnRequest;
 use crate::protocol::link::tcp::Listener;
-use crate::util::timeouts::Deadline;
 
 pub(super) fn verify(_: &str, _: &StartOptions) -> Result<(), Error> {
     Ok(())

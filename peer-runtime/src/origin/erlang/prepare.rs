@@ -1,15 +1,16 @@
 //! Preparations before spawning an Erlang node, or a Rust node that joins an Erlang cluster.
 
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
+
 use super::{distribution, setup};
 use crate::api::options::{Connection, StartOptions};
-use crate::diag::error::Error;
 use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
 use crate::process::launch::erlang::{Origin, Start};
 use crate::protocol::link::tcp::Listener;
-use crate::util::mutex::Mutex;
 
 fn is_distributed(options: &StartOptions) -> bool {
     options.connection == Connection::Distribution

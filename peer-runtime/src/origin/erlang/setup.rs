@@ -5,14 +5,15 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use peer_base::util::name;
+use peer_node::distribution::flags::{self, Flag};
+use peer_node::distribution::{self, Member};
+use peer_node::term::Atom;
+
 use super::tools;
 use crate::api::options::{Erlang, StartOptions};
-use crate::distribution::flags::{self, Flag};
-use crate::distribution::{self, Member};
 use crate::process::client::SpawnRequest;
 use crate::process::launch::erlang::{self as launch, Cluster, Name, Release, Start, variable};
-use crate::term::Atom;
-use crate::util::name;
 
 /// Whether the node uses a long name. `None` if its options do not determine that.
 pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {

@@ -3,14 +3,14 @@
 
 use std::collections::VecDeque;
 
+use peer_base::util::threads;
+use peer_base::util::timeouts::{ANSWER, Deadline};
+use peer_node::term::{Atom, Charlist, Pid, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::calls::call;
 use crate::origin::incarnation::Incarnation;
-use crate::term::{Atom, Charlist, Pid, Term};
-use crate::util::threads;
-use crate::util::timeouts::{ANSWER, Deadline};
 
 /// Erlang code that lists the processes of all other calls, oldest first. It recognises such a process by having the
 /// same monitoring process as this call or, over distribution, the same group leader.

@@ -6,13 +6,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_node::protocol::link::reader::Reader;
+
 use crate::api::options::{Exec, StartOptions};
-use crate::diag::reason::Reason;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch::{self, erlang::variable};
-use crate::protocol::link::reader::Reader;
-use crate::util::io_thread;
-use crate::util::timeouts::{self, Deadline};
 
 /// Time limit for a helper command that runs before an Erlang node starts: a shim that is asked for its installation,
 /// or the `env.sh` of a release.

@@ -4,18 +4,18 @@ use std::future::pending;
 use std::io;
 use std::sync::Arc;
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, LAST_WORDS};
+use peer_node::distribution::Item;
+use peer_node::protocol::erlang::packets::Packets;
+use peer_node::protocol::erlang::tunnel;
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
+use peer_node::term::Term;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::distribution::Item;
 use crate::origin::connection::{ConnectionContext, FrameReader};
-use crate::protocol::erlang::packets::Packets;
-use crate::protocol::erlang::tunnel;
-use crate::protocol::link::reader::Reader;
-use crate::protocol::wire::frame::Stream;
-use crate::term::Term;
-use crate::util::io_thread;
-use crate::util::timeouts::{Deadline, LAST_WORDS};
 
 /// Spawns a task that forwards the frames of a node over distribution. The node's first message is its pid. The task
 /// finishes when all frames are handled.

@@ -1,11 +1,10 @@
 //! Without the feature `erlang`, the origin keeps no Erlang state.
 
+use peer_node::api::codec::Encoding;
+use peer_node::api::mailbox::{Message, Target};
+use peer_node::protocol::wire::message::BootSpec;
+use peer_node::term;
 use serde::Serialize;
-
-use crate::api::codec::Encoding;
-use crate::api::mailbox::{Message, Target};
-use crate::protocol::wire::message::BootSpec;
-use crate::term;
 
 pub(super) struct ErlangPeer;
 

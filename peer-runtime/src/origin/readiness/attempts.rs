@@ -7,19 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs, io};
 
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{Deadline, display};
+use peer_node::diag::error::Error;
+
 use super::super::address;
 use super::file::Earlier;
 use super::look::{Interrupt, Look};
 use super::{check, http, port, probe, socket};
 use crate::api::options::{Check, Exec, ReadyCondition, Request, Server, StartOptions, WaitBoot, abstract_name};
-use crate::diag::error::Error;
 use crate::net;
 use crate::process::client::SpawnRequest;
 use crate::process::host::{self, HostConnection};
 use crate::process::launch;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{Deadline, display};
 
 /// Time limit for one run of a probe, one HTTP request, or the first call of a closure.
 const ATTEMPT: Duration = Duration::from_secs(5);

@@ -4,14 +4,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use peer_base::util::timeouts::Deadline;
+use peer_base::util::{io_thread, threads, truncate};
+use peer_node::diag::panic;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 use super::look::Look;
 use crate::api::options::Check;
-use crate::diag::panic;
-use crate::util::timeouts::Deadline;
-use crate::util::{io_thread, threads, truncate};
 
 const THREAD: &str = "peer-ready";
 

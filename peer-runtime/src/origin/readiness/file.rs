@@ -5,10 +5,10 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
+use peer_base::util::io_thread;
 use rustix::fs::{Mode, OFlags};
 
 use crate::os::{self, processes};
-use crate::util::io_thread;
 
 /// File metadata that is compared to detect whether a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,14 +3,14 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{ANSWER, Deadline};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
 use super::port;
 use crate::api::options::{Endpoint, Request, Server};
 use crate::protocol::wire::http::{self, Status};
-use crate::util::io_thread;
-use crate::util::timeouts::{ANSWER, Deadline};
 
 /// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
 /// connecting failed.

@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{ANSWER, Deadline, display};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
 use crate::api::options::Endpoint;
 use crate::net;
-use crate::util::io_thread;
-use crate::util::timeouts::{ANSWER, Deadline, display};
 
 /// Connects to the listener at `at`. The error describes why connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<TcpStream, String> {

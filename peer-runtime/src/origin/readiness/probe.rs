@@ -3,16 +3,16 @@
 use std::io;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, GONE, KILLED, display};
+use peer_node::protocol::link::reader::Reader;
 use rustix::io::Errno;
 
 use super::super::last_output::Tail;
 use super::look::{Interrupt, Look};
 use crate::api::options::Exec;
-use crate::diag::reason::Reason;
 use crate::process::client::Spawned;
-use crate::protocol::link::reader::Reader;
-use crate::util::io_thread;
-use crate::util::timeouts::{Deadline, GONE, KILLED, display};
 
 /// Number of lines of the probe's output that an error includes.
 const LINES: usize = 10;

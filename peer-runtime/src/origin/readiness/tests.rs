@@ -4,11 +4,11 @@
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
+use peer_base::util::io_thread;
 use tokio::net::TcpSocket;
 
 use super::line::Search;
 use super::port::connect;
-use crate::util::io_thread;
 
 /// Returns a port that has no listener, and that Linux may also choose as the source port of a connection.
 fn even_port() -> SocketAddr {

@@ -1,6 +1,7 @@
+use peer_base::util::mutex::Mutex;
+
 use super::*;
 use crate::origin::line_reader::{LineReader, Next, Splitter};
-use crate::util::mutex::Mutex;
 
 /// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns the reported losses.
 fn print(spool: &Mutex<Spool>, numbers: Range<usize>) -> Vec<String> {

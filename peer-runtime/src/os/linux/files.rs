@@ -13,16 +13,6 @@ pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 /// Children do not inherit descriptors that are received with this flag.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::CMSG_CLOEXEC;
 
-/// Returns the environment variable that a node needs for [`input_of_origin`]. This back end needs none.
-pub(crate) fn terminal_variable() -> Option<Vec<u8>> {
-    None
-}
-
-/// Returns a path to the standard input of the origin process `pid`.
-pub(crate) fn input_of_origin(pid: u32) -> PathBuf {
-    format!("/proc/{pid}/fd/0").into()
-}
-
 /// Lists the descriptors that a process has open for writing. Each entry has the descriptor number, the file's path,
 /// and a `/proc` path that still works after the file is deleted.
 pub(crate) fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {

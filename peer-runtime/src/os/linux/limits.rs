@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::orphans::listed_children;
-use super::tcp_table::{self, TcpState};
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
+use crate::os::tcp_table::{self, TcpState};
 
 /// The maximum number of processes that are read per process tree.
 const PROCESSES: usize = 64;

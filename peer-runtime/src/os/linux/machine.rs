@@ -42,7 +42,7 @@ pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let field = |name: &str| Some(status.split_once(name)?.1.lines().next()?.trim());
     let set = |name| field(name).and_then(|bits| u64::from_str_radix(bits, 16).ok()).unwrap_or_default();
     let pending = (set("\nSigPnd:") | set("\nShdPnd:")) & !set("\nSigBlk:");
-    super::crash::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
+    crate::os::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
         || is_traced && field("\nState:").is_some_and(|state| state.starts_with('t'))
 }
 

@@ -8,7 +8,6 @@ mod passing;
 mod redirect;
 mod refusal;
 mod tcp_table;
-#[cfg(not(test))] // The unit tests link this crate twice.
 mod wrappers;
 
 pub(crate) use fabric::Fabric;

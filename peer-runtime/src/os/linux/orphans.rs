@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::{fs, io};
 
-use rustix::process::{Resource, Signal, getpid, getrlimit, parent_process_death_signal, set_child_subreaper};
+use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
 use crate::os::processes::{self, Seen};
 use crate::os::unix::process_tag::{self, ProcessTag};
@@ -80,11 +80,6 @@ pub(crate) fn new_tag(number: u64) -> ProcessTag {
 pub(crate) fn is_below_a_peer() -> bool {
     let limit = getrlimit(Resource::Locks);
     process_tag::is_tag(limit.current, limit.maximum)
-}
-
-/// Whether the kernel kills this process when its parent ends. Each thread has its own setting.
-pub(crate) fn dies_with_parent() -> bool {
-    parent_process_death_signal() == Ok(Some(Signal::KILL))
 }
 
 /// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already killed the peer.

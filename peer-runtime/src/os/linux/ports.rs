@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::{fs, io};
 
-use crate::util::name;
+use peer_base::util::name;
 
 /// Whether the kernel lists a UDP socket with this local port.
 pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {

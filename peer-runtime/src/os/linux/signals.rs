@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use crate::os::processes;
-use crate::os::unix::{Start, reset_signals};
+use crate::os::{Start, reset_signals};
 
 /// A descriptor that becomes readable when a child has exited. Holding this value also proves that the process is
 /// single-threaded and blocks all signals.

@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use socket2::SockRef;
 
-use super::tcp_table;
+use crate::os::tcp_table;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {

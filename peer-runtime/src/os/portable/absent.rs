@@ -1,53 +1,12 @@
 //! Stubs for the features that POSIX does not provide. The book's page on platforms lists the consequences.
 
-use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io;
 use std::ops::RangeInclusive;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 
-use crate::os::stack_copy::ProcessCopy;
-use crate::util::timeouts::Deadline;
-
-// There are no crash handlers. The exit status still reports a crash.
-
-pub(crate) fn report_stack_overflow() {}
-pub(crate) fn watch_this_thread() {}
-pub(crate) fn announce_crashes(_: BorrowedFd<'static>) {}
-pub(crate) fn crash_is_seen() {}
-pub(crate) fn expect_exit() {}
-pub(crate) fn catch_crashes() {}
-pub(crate) fn save_last_words(_: CString, _: &'static OwnedFd) {}
-
-// Optional tuning, which is skipped here.
-
-pub(crate) fn set_process_name(_: &CStr) {}
-pub(crate) fn set_session_priority(_: i32) {}
-pub(crate) fn acknowledge(_: &OwnedFd) {}
-
 // Optional information. These stubs return a neutral value.
-
-pub(crate) fn dies_with_parent() -> bool {
-    false
-}
-
-#[derive(Debug)]
-pub(crate) struct MainThread;
-
-impl MainThread {
-    pub(crate) fn now() -> Self {
-        Self
-    }
-
-    pub(crate) fn has_waited_since(&self) -> bool {
-        true
-    }
-}
-
-pub(crate) fn copy_process(_: Deadline) -> Option<ProcessCopy> {
-    None
-}
 
 pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {
     None
@@ -71,10 +30,6 @@ pub(crate) fn core_pattern() -> Option<String> {
 }
 
 pub(crate) fn awaits_crash_signal(_: u32, _: bool) -> bool {
-    false
-}
-
-pub(crate) fn has_unseen_crash() -> bool {
     false
 }
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
+use peer_base::util::timeouts::STOP_POLL;
 use rustix::process::{Signal, kill_process_group};
 
 use crate::os::processes::{self, Seen};
 use crate::os::unix::process_tag::{self, ProcessTag};
-use crate::util::timeouts::STOP_POLL;
 
 /// The environment variable that lists the tags of all peers among a process's ancestors, each followed by a comma.
 /// There can be several tags, since a peer may start peers of its own.

@@ -3,7 +3,7 @@
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
-use crate::util::name;
+use peer_base::util::name;
 
 pub(crate) struct ShortPath(PathBuf);
 

@@ -14,7 +14,8 @@ use rustix::{process, stdio};
 
 use super::orphans;
 use crate::os::processes;
-use crate::os::unix::{SpawnPlan, Start, Step, exit_now, reset_signals};
+use crate::os::unix::{SpawnPlan, Step};
+use crate::os::{Start, exit_now, reset_signals};
 
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;
 /// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in the child anyway.

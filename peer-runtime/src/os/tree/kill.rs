@@ -4,15 +4,15 @@
 use std::collections::{HashMap, HashSet};
 use std::io;
 
+use peer_base::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
 use rustix::event::{Timespec, poll};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::member::command;
+use super::member::{command, signal};
 use super::search::Found;
 use crate::os::ProcessHandle;
 use crate::os::processes::{self, Seen, pid};
-use crate::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
 
 /// The maximum number of searches per step. The limit is needed because processes may be started as fast as they are
 /// stopped.
@@ -89,7 +89,7 @@ impl SubtreeKill {
         for process in running {
             // Another user's process cannot be stopped, so it does not count. The deadline ends the wait for it.
             let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-            still &= process.seen.signal(Signal::STOP).as_ref().is_err_and(refused);
+            still &= signal(&process.seen, Signal::STOP).as_ref().is_err_and(refused);
             self.growing |= self.found.insert(process.key());
         }
         still
@@ -106,7 +106,7 @@ impl SubtreeKill {
         signal_groups(found, Signal::KILL);
         for process in found {
             // Ignore errors: the process may have exited, or may belong to another user.
-            let _ = process.seen.signal(Signal::KILL);
+            let _ = signal(&process.seen, Signal::KILL);
         }
     }
 

@@ -2,24 +2,22 @@
 
 use std::io;
 
+use peer_base::util::truncate;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
 use crate::os::ProcessHandle;
 use crate::os::processes::{self, Seen};
-use crate::util::truncate;
 
 /// The longest command line that is reported, in bytes.
 const COMMAND: usize = 300;
 
-impl Seen {
-    /// Sends a signal to this process, and not to a later one with the same pid.
-    pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
-        let held = ProcessHandle::open(self.pid)?;
-        match Self::read(self.pid) {
-            Some(now) if now.started == self.started => held.signal(signal),
-            _ => Err(Errno::SRCH.into()),
-        }
+/// Sends a signal to the process that was `seen`, and not to a later one with the same pid.
+pub(crate) fn signal(seen: &Seen, signal: Signal) -> io::Result<()> {
+    let held = ProcessHandle::open(seen.pid)?;
+    match Seen::read(seen.pid) {
+        Some(now) if now.started == seen.started => held.signal(signal),
+        _ => Err(Errno::SRCH.into()),
     }
 }
 

@@ -5,10 +5,11 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-use super::member::command;
+use peer_base::util::timeouts::{Deadline, KILLED};
+
+use super::member::{command, signal};
 use super::*;
 use crate::os::process_tag::ProcessTag;
-use crate::util::timeouts::{Deadline, KILLED};
 
 /// Starts a shell that runs `script`, with a tag, and waits until the script prints `ready`.
 fn start(tag: ProcessTag, script: &str) -> Child {
@@ -61,8 +62,8 @@ fn a_later_process_of_the_same_pid_is_left_alone() {
     let seen = Seen::read(shell.id()).unwrap();
     let mut earlier = seen;
     earlier.started -= 1;
-    assert!(earlier.signal(rustix::process::Signal::KILL).is_err());
+    assert!(signal(&earlier, rustix::process::Signal::KILL).is_err());
     assert!(!Seen::read(shell.id()).unwrap().has_ended());
-    seen.signal(rustix::process::Signal::KILL).unwrap();
+    signal(&seen, rustix::process::Signal::KILL).unwrap();
     shell.wait().unwrap();
 }

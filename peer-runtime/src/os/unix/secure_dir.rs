@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn only_a_directory_of_this_user_alone_is_private() {
-        let folder = std::env::temp_dir().join(crate::util::name::random_name("peer-private"));
+        let folder = std::env::temp_dir().join(peer_base::util::name::random_name("peer-private"));
         let own = folder.join("own");
         create(&folder).unwrap();
         create_or_open(&own).unwrap();

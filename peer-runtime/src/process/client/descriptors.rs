@@ -6,10 +6,11 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 
+use peer_base::util::name;
+
 use super::request::{Output, SpawnRequest, not_entered};
 use crate::os;
 use crate::protocol::wire::keeper::DESCRIPTORS;
-use crate::util::name;
 
 /// The origin's ends of a process's pipes: standard input, frames, and console output.
 type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);

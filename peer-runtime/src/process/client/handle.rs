@@ -9,22 +9,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
+use peer_inspect::{CrashWatch, Tracing};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::memory;
 use crate::api::options::Signal;
 use crate::api::peer_ip::HostAddress;
-use crate::diag::crash_report::CrashReport;
-use crate::diag::reason::Reason;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
 use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
-use crate::stacks::{CrashWatch, Tracing};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{Deadline, KEEPER_ANSWER};
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the process is assumed to be
 /// healthy.

@@ -10,6 +10,12 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_base::util::threads;
+use peer_node::protocol::wire::frame::Stream;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -20,16 +26,10 @@ use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::spawn_error;
 use crate::diag::boot::shortage;
-use crate::diag::reason::Reason;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
 use crate::os::{self, loader, processes};
-use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::name;
-use crate::util::threads;
 
 /// The test runners that leave their test processes running when the runner is killed.
 const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];

@@ -5,6 +5,10 @@ use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, KEEPER_ANSWER, KILLED};
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, Shutdown, sendmsg};
 use serde::Serialize;
@@ -16,11 +20,7 @@ use super::handle::ProcessKeeper;
 use crate::os;
 use crate::os::ProcessHandle;
 use crate::os::process_tag::ProcessTag;
-use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
-use crate::protocol::wire::message;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, KEEPER_ANSWER, KILLED};
 
 impl ProcessKeeper for KeeperSocket {
     fn request(&self, tag: ProcessTag, request: ProcessRequest) {

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
+
 use crate::os;
-use crate::util::mutex::Mutex;
 
 /// The maximum age of the cached count of out-of-memory kills that is used when a peer starts.
 const MEMORY_SEEN: Duration = Duration::from_secs(1);

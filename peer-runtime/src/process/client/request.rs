@@ -7,6 +7,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use peer_base::util::name;
+use peer_base::util::timeouts::Deadline;
+
 use crate::api::options::EnvValue;
 use crate::os;
 use crate::os::Intercept;
@@ -14,8 +17,6 @@ use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
 use crate::os::{processes, valgrind};
 use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
-use crate::util::name;
-use crate::util::timeouts::Deadline;
 
 /// The initial and the maximum delay before retrying to execute a file that is open for writing. The delay doubles
 /// after each attempt.

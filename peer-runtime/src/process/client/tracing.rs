@@ -1,11 +1,12 @@
 //! Decides which processes are traced.
 
+use peer_base::util::setting;
+use peer_base::util::timeouts::debugged;
+use peer_inspect::{Tracing, is_traceable};
+
 use crate::api::options::EnvValue;
 use crate::os::processes;
 use crate::process::client::request::SpawnRequest;
-use crate::stacks::{Tracing, is_traceable};
-use crate::util::setting;
-use crate::util::timeouts::debugged;
 
 /// Chooses the tracing mode for a new process. Nodes that run the origin's own executable report their crashes
 /// themselves, so by default they are traced continuously only if a relay starts them.

@@ -5,14 +5,14 @@ use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message;
 use rustix::event::{PollFd, PollFlags};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFlags, recvmsg, send};
 use serde::Serialize;
 
 use crate::os;
-use crate::protocol::wire::frame::{Item, Stream};
 use crate::protocol::wire::keeper::{DESCRIPTORS, LIMIT, ToKeeper};
-use crate::protocol::wire::message;
 
 /// The descriptors that came with a request; `None` if this process had reached its limit of open files.
 pub(super) type Descriptors = Option<[OwnedFd; DESCRIPTORS]>;

@@ -16,7 +16,7 @@ use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, NameLease, Orphans, SignalFd};
 use crate::protocol::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
-use crate::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
+use peer_base::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 
 /// How long an exiting keeper waits for guards to remove their containers, pods and jobs. A guard's own time-out is
 /// shorter.
@@ -125,7 +125,7 @@ impl Supervisor {
         let below = if pid == child { None } else { self.below(tag).into_iter().find(|found| found.seen.pid == pid) };
         match below {
             // Signalling fails if the process has already exited.
-            Some(found) => drop(found.seen.signal(which)),
+            Some(found) => drop(tree::signal(&found.seen, which)),
             None => signal(child, which),
         }
     }

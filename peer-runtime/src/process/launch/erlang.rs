@@ -4,11 +4,12 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use peer_node::diag::error::Error;
+use peer_node::distribution::flags::{self, Flag};
+
 use super::program::program_of;
 use super::proxy_shell;
 use crate::api::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
-use crate::diag::error::Error;
-use crate::distribution::flags::{self, Flag};
 use crate::process::client::{Output, SpawnRequest};
 
 mod release;

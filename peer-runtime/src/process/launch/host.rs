@@ -13,11 +13,11 @@ mod flags;
 mod slurm;
 
 use super::proxy_shell;
-use crate::api::ip;
 use crate::api::options::{EnvValue, Host, Launcher};
 use crate::os::loader::{EXECUTABLE, PORTABLE};
 use crate::process::client::{Output, SpawnRequest};
 use crate::protocol::wire::relay::{PROBE, RELAY};
+use peer_node::api::ip;
 
 /// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
 const SSH_CONNECT: Duration = Duration::from_secs(5);

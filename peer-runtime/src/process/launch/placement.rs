@@ -4,15 +4,15 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use peer_base::util::setting;
+use peer_node::api::ip;
+use peer_node::diag::error::Error;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use crate::api::ip;
 use crate::api::options::{Host, Launcher, StartOptions, hosts};
 use crate::api::peer_ip;
-use crate::diag::error::Error;
-use crate::util::setting;
 
 /// The environment variable that lists the hosts, such as `ssh:db1,db2`.
 pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";

@@ -2,9 +2,9 @@
 
 use std::os::fd::OwnedFd;
 
-use crate::protocol::wire::frame::{Item, Stream};
-use crate::protocol::wire::message::{self, ToOrigin};
-use crate::protocol::wire::{MAGIC, PROTOCOL};
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message::{self, ToOrigin};
+use peer_node::protocol::wire::{MAGIC, PROTOCOL};
 
 /// The maximum size of a hello message, in bytes.
 const HELLO: usize = 1024;

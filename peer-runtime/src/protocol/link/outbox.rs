@@ -6,15 +6,15 @@ use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, OnceLock};
 
+use peer_base::util::buffers;
+use peer_base::util::mutex::Mutex;
+use peer_node::protocol::wire::dialect::Encode;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::Notify;
 
 use crate::os;
-use crate::protocol::wire::dialect::Encode;
-use crate::util::buffers;
-use crate::util::mutex::Mutex;
 
 /// How many frames senders may write directly before anything arrives from the peer. Further frames are queued, and the
 /// I/O thread writes them in batches.

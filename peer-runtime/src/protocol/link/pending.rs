@@ -4,11 +4,11 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::timeouts::Deadline;
 use tokio::net::TcpStream;
 
 use super::handshake::{Authenticated, Handshake, Progress};
-use crate::util::io_thread::{self, Pending};
-use crate::util::timeouts::Deadline;
 
 /// How long a TCP caller has, after it connects, to prove that it is the peer.
 const PROOF: Duration = Duration::from_secs(5);

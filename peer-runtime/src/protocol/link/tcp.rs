@@ -5,6 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use peer_base::util::timeouts::{ACCEPT_AGAIN, Deadline};
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::SockRef;
 use tokio::io::Interest;
@@ -12,11 +15,8 @@ use tokio::io::unix::AsyncFd;
 
 use super::handshake::{Authenticated, Hello};
 use super::pending::PendingHandshakes;
-use super::reader::Reader;
 use crate::api::options::Connection;
 use crate::os;
-use crate::protocol::wire::frame::Stream;
-use crate::util::timeouts::{ACCEPT_AGAIN, Deadline};
 
 /// How long `accept` may keep failing for a waiting caller before the origin gives up on the peer.
 const ACCEPT: Duration = Duration::from_secs(2);

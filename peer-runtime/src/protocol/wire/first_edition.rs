@@ -6,10 +6,11 @@
 
 use std::path::Path;
 
-use super::message::{self, BootSpec};
+use peer_inspect::Elf;
+use peer_node::diag::panic::RemotePanic;
+use peer_node::protocol::wire::message::{self, BootSpec};
+
 use crate::api::options::Exec;
-use crate::diag::panic::RemotePanic;
-use crate::stacks::Elf;
 
 /// The link-time tables that identify an executable of release 3ac98b1. Later releases lack `linkme_SUITES`.
 const TABLES: [&str; 2] = ["linkme_SUITES", "linkme_HOOKS"];

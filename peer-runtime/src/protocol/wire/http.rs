@@ -3,8 +3,7 @@
 use std::fmt;
 
 use httparse::{EMPTY_HEADER, Response};
-
-use crate::util::truncate;
+use peer_base::util::truncate;
 
 /// The maximum number of bytes up to the end of the final status line, including interim responses.
 pub(crate) const LIMIT: usize = 64 << 10;

@@ -10,7 +10,7 @@ use crate::os::Intercept;
 use crate::os::process_tag::ProcessTag;
 pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
 pub(crate) use crate::os::{Exit, Step};
-pub(crate) use crate::stacks::{Condition, Look};
+pub(crate) use peer_inspect::{Condition, Look};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
 pub(crate) const LIMIT: usize = 64 << 20;

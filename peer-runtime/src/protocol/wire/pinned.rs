@@ -4,13 +4,14 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use peer_node::api::barrier::{Members, Verdict};
+use peer_node::api::codec::Encoding;
+use peer_node::api::mailbox::Target;
+use peer_node::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
+use peer_node::protocol::wire::{MAGIC, PROTOCOL};
 use serde::{Deserialize, Serialize};
 
-use super::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
-use super::{MAGIC, PROTOCOL, first_edition};
-use crate::api::barrier::{Members, Verdict};
-use crate::api::codec::Encoding;
-use crate::api::mailbox::Target;
+use super::first_edition;
 
 fn frame(bytes: &[u8]) -> Vec<u8> {
     [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat()

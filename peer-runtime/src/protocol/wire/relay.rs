@@ -4,10 +4,10 @@
 use std::ffi::OsString;
 use std::net::IpAddr;
 
+use peer_base::diag::crash_report::CrashReport;
 use serde::{Deserialize, Serialize};
 
 use super::keeper::{ProcessEvent, ProcessRequest};
-use crate::diag::crash_report::CrashReport;
 use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.

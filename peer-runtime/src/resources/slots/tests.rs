@@ -18,7 +18,7 @@ struct Folder(PathBuf);
 
 impl Folder {
     fn new() -> Self {
-        let path = std::env::temp_dir().join(crate::util::name::random_name("peer-slots"));
+        let path = std::env::temp_dir().join(peer_base::util::name::random_name("peer-slots"));
         secure_dir::create(&path).unwrap();
         Self(path)
     }

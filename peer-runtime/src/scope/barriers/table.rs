@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use peer_node::api::barrier::{AnswerFn, Broken, Members, Verdict, Who};
+use peer_node::diag::error::Break;
 use tokio::task::AbortHandle;
-
-use crate::api::barrier::{AnswerFn, Broken, Members, Verdict, Who};
-use crate::diag::error::Break;
 
 /// The maximum number of participants that may wait at the barriers of one scope.
 const ROOM: usize = 65_536;

@@ -4,11 +4,12 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use peer_base::util::timeouts;
+use peer_node::api::barrier::{Broken, Members, Who};
+use peer_node::diag::error::Break;
+
 use super::table::{Meeting, Wait};
-use crate::api::barrier::{Broken, Members, Who};
-use crate::diag::error::Break;
 use crate::origin::Snapshot;
-use crate::util::timeouts;
 
 pub(super) struct TimeoutReport<'a> {
     pub(super) whose: &'a str,

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use peer_node::diag::error::{Error, ErrorKind};
+
 use crate::api::options::Endpoint;
-use crate::diag::error::{Error, ErrorKind};
 use crate::net::switched::rule::{Hosts, Rule};
 use crate::net::switched::session::Session;
 use crate::scope::handle::Scope;

@@ -3,8 +3,9 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use peer_node::diag::error::Error;
+
 use super::fault::{self, NetFault, Operation, Side};
-use crate::diag::error::Error;
 use crate::net::switched::rule::{Effect, Rule};
 
 /// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.

@@ -4,11 +4,12 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use peer_node::diag::error::Error;
+
 use super::endpoints::Endpoints;
 use super::fault::{self, NetFault, Operation};
 use super::link::Link;
 use crate::api::options::Endpoint;
-use crate::diag::error::Error;
 use crate::net::switched::rule::{Effect, Rule};
 use crate::net::switched::session::Session;
 use crate::net::switched::subnet::NODES;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::diag::error::Error;
+use peer_node::diag::error::Error;
 
 #[derive(Clone)]
 pub enum Erlang {}

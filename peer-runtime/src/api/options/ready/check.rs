@@ -7,8 +7,9 @@ use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
 use std::sync::Arc;
 
+use peer_base::util::{io_thread, threads};
+
 use crate::api::look::Look;
-use crate::util::{io_thread, threads};
 
 /// The future of one call to the closure. The error is the closure's negative result, as text.
 type Call = Pin<Box<dyn Future<Output = Result<(), String>>>>;

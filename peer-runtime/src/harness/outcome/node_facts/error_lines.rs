@@ -3,11 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::truncate;
+
 use crate::diag::foreign::log_lines;
 use crate::diag::foreign::printed_panic::printed_location;
-use crate::diag::node_id::NodeId;
 use crate::scope::Line;
-use crate::util::truncate;
 
 /// How many of the earliest distinct errors are kept. The latest error is kept in addition.
 const FIRST: usize = 2;

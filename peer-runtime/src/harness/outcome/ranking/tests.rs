@@ -1,9 +1,10 @@
+use peer_base::diag::location::Location;
+use peer_base::diag::trace::{Trace, UserFrame};
+use peer_inspect::hang::{Hang, Request, WaitKind};
+
 use super::super::evidence::{Call, Symptom};
 use super::super::first_cause::Class;
 use super::*;
-use crate::diag::location::Location;
-use crate::diag::trace::{Trace, UserFrame};
-use crate::stacks::hang::{Hang, Request, WaitKind};
 
 fn line(line: u32) -> Location {
     Location { file: "kv.rs".into(), line, column: None }

@@ -1,9 +1,10 @@
 //! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md` documents the fields.
 
+use peer_base::util::sanitize;
+
 use crate::harness::outcome::node_facts::{ErrorLine, ErrorLines};
 use crate::harness::report::object::Object;
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
-use crate::util::sanitize;
 
 /// Adds the logged errors and the resource usage to the JSON object of a node.
 pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, errors: &ErrorLines) -> Object<'a> {

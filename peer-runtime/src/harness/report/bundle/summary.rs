@@ -3,12 +3,15 @@
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use peer_base::diag::span::Span;
+use peer_base::util::sanitize;
+use peer_inspect::{NodeStacks, Stack};
+
 use super::node_facts;
 use super::timeline::VERSION;
 use crate::diag::foreign::places;
-use crate::diag::location::Location;
-use crate::diag::node_id::NodeId;
-use crate::diag::span::Span;
 use crate::harness::bundle::{self, Core, FileEntry, sources};
 use crate::harness::outcome::node_facts::ErrorLines;
 use crate::harness::outcome::{AttemptOutcome, Class, Finding, FirstCause, Problem};
@@ -18,8 +21,6 @@ use crate::harness::report::render::findings;
 use crate::harness::report::render::result::{Earlier, Rendered};
 use crate::harness::report::render::short_names::local;
 use crate::origin::Footprint;
-use crate::stacks::{NodeStacks, Stack};
-use crate::util::sanitize;
 
 /// The maximum number of source code excerpts in a summary.
 const EXCERPTS: usize = 200;

@@ -4,10 +4,13 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::location::Location;
+use peer_base::util::sanitize;
+use peer_inspect::Connection;
+
 use crate::diag::foreign::client_errors::mentions;
 use crate::diag::foreign::{log_lines, places};
 use crate::diag::labels::Labels;
-use crate::diag::location::Location;
 use crate::harness::outcome::{AttemptOutcome, Finding};
 use crate::harness::report::object::Object;
 use crate::harness::report::render::nodes::{is_error, seconds};
@@ -16,8 +19,6 @@ use crate::harness::report::render::short_names::local;
 use crate::origin::{ActivityKind, Footprint, Snapshot};
 use crate::scope::lane::{Attempts, Entry};
 use crate::scope::{Line, LineKind};
-use crate::stacks::Connection;
-use crate::util::sanitize;
 
 /// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
 pub(super) const VERSION: u32 = 1;

@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use peer_base::util::timeouts;
+use peer_base::util::truncate;
+
 use super::findings;
 use super::nodes::seconds;
 use crate::harness::declare::{Hook, ShouldPanic, Test};
 use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
-use crate::util::timeouts;
-use crate::util::truncate;
 
 /// The maximum number of message lines that a headline includes after the first line.
 const ANNOUNCED: usize = 4;

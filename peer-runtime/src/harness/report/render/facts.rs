@@ -1,10 +1,11 @@
 //! Renders the facts about the nodes of a failed test: their limits, and the errors that they have logged.
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::sanitize;
+
 use super::nodes::seconds;
-use crate::diag::node_id::NodeId;
 use crate::harness::outcome::node_facts::{ErrorLine, NodeFacts, Pressure};
 use crate::os::limits::{MemoryLimit, Usage};
-use crate::util::sanitize;
 
 /// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;

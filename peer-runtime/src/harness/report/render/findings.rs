@@ -2,11 +2,12 @@
 
 use std::fmt::Write;
 
+use peer_base::util::timeouts::tenths;
+use peer_inspect::hang::{Chain, End, Missing, Request};
+
 use super::facts::{self, more_nodes};
 use super::waits;
 use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic, Returned};
-use crate::stacks::hang::{Chain, End, Missing, Request};
-use crate::util::timeouts::tenths;
 
 const UNKNOWN: &str = "the cause is unknown";
 

@@ -4,6 +4,8 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::util::sanitize;
+
 use super::palette::Palette;
 use super::short_names::{ShortNames, local};
 use crate::diag::fault_band::BandSpan;
@@ -12,7 +14,6 @@ use crate::diag::labels::Labels;
 use crate::harness::outcome::{FunctionPlace, Peers};
 use crate::origin::{Description, Snapshot};
 use crate::scope::{Line, LineKind};
-use crate::util::sanitize;
 
 /// The maximum number of bands (long-lasting faults) that a text report lists. The newest are shown.
 const BANDS: usize = 30;

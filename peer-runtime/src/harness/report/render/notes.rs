@@ -3,12 +3,13 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
+use peer_base::util::timeouts;
+
 use crate::harness::declare::Hook;
 use crate::harness::event::{Note, Running, UnitKind};
 use crate::harness::outcome::Blocked;
 use crate::origin::{Description, Snapshot};
 use crate::scope::Scope;
-use crate::util::timeouts;
 
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {

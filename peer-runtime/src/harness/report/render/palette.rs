@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::fmt::Display;
 
 use anstyle::{AnsiColor, Style};
+use peer_base::util::sanitize;
 
 use crate::harness::outcome::Verdict;
-use crate::util::sanitize;
 
 /// The colors that are assigned to nodes in rotation. No other text uses these colors.
 const NODES: [AnsiColor; 6] = [

@@ -4,6 +4,8 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use peer_base::util::timeouts;
+
 use super::cause::Cause;
 use super::findings;
 use super::nodes::{Described, Details};
@@ -17,7 +19,6 @@ use crate::harness::rerun::{self, Ignored};
 use crate::harness::runner;
 use crate::origin::Snapshot;
 use crate::scope::Line;
-use crate::util::timeouts;
 
 /// A result of a test or a hook.
 pub(crate) struct Rendered<'a> {

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use crate::diag::node_id::NodeId;
-use crate::stacks::hang::{Chain, Cycle, End, Link, Party, State, WaitKind, WayOut};
-use crate::util::timeouts::tenths;
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts::tenths;
+use peer_inspect::hang::{Chain, Cycle, End, Link, Party, State, WaitKind, WayOut};
 
 /// The maximum number of cycle members that are shown, and the maximum number of names in a list.
 const MEMBERS: usize = 12;

@@ -4,8 +4,10 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::diag::error::Error;
-use crate::diag::span::SpanKind;
+use peer_base::diag::span::SpanKind;
+use peer_base::util::sanitize;
+use peer_node::diag::error::Error;
+
 use crate::harness::declare::Test;
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::replay::Replay;
@@ -15,7 +17,6 @@ use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
 use crate::scope::Scope;
-use crate::util::sanitize;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 

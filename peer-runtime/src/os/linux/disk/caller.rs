@@ -127,7 +127,7 @@ fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     use rustix::process::{dumpable_behavior, set_dumpable_behavior};
     /// Changing the file system user makes the whole process undumpable for a moment. This lock keeps another thread
     /// from saving that temporary state and restoring it later.
-    static CHANGING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
+    static CHANGING: peer_base::util::mutex::Mutex<()> = peer_base::util::mutex::Mutex::new(());
     let _changing = CHANGING.lock();
     let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
     // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.

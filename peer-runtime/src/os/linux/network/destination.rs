@@ -55,7 +55,6 @@ pub(super) fn read_thread(tid: u32, at: u64, bytes: &mut [u8]) -> bool {
 ///
 /// # Safety
 /// No other thread may unmap or write the memory meanwhile.
-#[cfg(not(test))]
 pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
     /// The size of the kernel's set of signals.
     const WORD: u64 = 8;

@@ -10,13 +10,13 @@ use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
 use std::sync::{OnceLock, mpsc};
 use std::{fs, io};
 
+use peer_base::util::threads;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags};
 use socket2::{Domain, SockRef, Socket, Type};
 
 use super::{destination, move_socket, refusal};
 use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
-use crate::util::threads;
 
 /// Returns the socket mark of the network that contains an address, if any. The function must not allocate or take a
 /// lock.
@@ -144,16 +144,14 @@ fn field(path: &str, name: &str, radix: u32) -> io::Result<i32> {
 }
 
 /// Whether this process has ever created a test network.
-#[cfg(not(test))]
 pub(super) fn is_active() -> bool {
     ROUTER.get().is_some()
 }
 
 /// Moves the calling thread's socket `fd` into the test network that contains `ip`, if there is one.
-#[cfg(not(test))]
 pub(super) fn before_call(fd: RawFd, ip: Ipv4Addr) -> Result<(), Errno> {
     /// Serializes the moves, since two threads may send the first datagram on the same socket at once.
-    static MOVING: crate::util::mutex::Mutex<()> = crate::util::mutex::Mutex::new(());
+    static MOVING: peer_base::util::mutex::Mutex<()> = peer_base::util::mutex::Mutex::new(());
     let Some(route) = Route::to(ip) else { return Ok(()) };
     let _moving = MOVING.lock();
     route.take_own(fd).map_err(|error| errno(&error))

@@ -9,6 +9,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
+use peer_node::api::ip;
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -18,22 +25,15 @@ use super::launcher::LauncherProcess;
 use super::network;
 use super::programs::Programs;
 use super::trunk::{self, Trunk, TrunkEnd};
-use crate::api::ip;
 use crate::api::options::{EnvValue, Host};
 use crate::api::peer_ip::HostAddress;
 use crate::diag::boot::{HostFailure, HostProblem};
-use crate::diag::reason::Reason;
 use crate::os::process_tag::ProcessTag;
 use crate::process::client::{Output, Process, ProcessKeeper, SpawnRequest, Spawned};
 use crate::process::launch::{self, PLACEMENT};
-use crate::protocol::link::reader::Reader;
-use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{ProcessEvent, ProcessRequest};
 use crate::protocol::wire::relay::{FarSpawn, FarSpawnFailure, FromRelay, Pipe, PipeId, RelayHello, ToRelay};
 use crate::util::files::{self, CopiedFile, FetchedFile, Placed};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
 
 /// The origin's environment variables with these prefixes are passed on to processes on other hosts.
 const PASSED_ON: [&str; 2] = ["RUST_", "PEER_"];

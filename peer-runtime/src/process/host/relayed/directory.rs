@@ -7,6 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::util::name;
+use peer_base::util::timeouts::Deadline;
 use rustix::fs::FlockOperation::NonBlockingLockExclusive;
 use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat};
 
@@ -14,8 +16,6 @@ use crate::os;
 use crate::os::secure_dir;
 use crate::protocol::wire::relay::SPARE_DIRECTORY;
 use crate::resources;
-use crate::util::name;
-use crate::util::timeouts::Deadline;
 
 /// How often a relay marks its cached executable as in use. `launch/host/start.sh` keeps an unused build for ten times
 /// this interval.

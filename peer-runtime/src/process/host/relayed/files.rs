@@ -5,12 +5,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use peer_base::util::mutex::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::trunk::Trunk;
 use crate::protocol::wire::relay::{Pipe, PipeId, ToRelay, WINDOW};
 use crate::util::files::Placed;
-use crate::util::mutex::Mutex;
 
 type Written = Result<Placed, String>;
 

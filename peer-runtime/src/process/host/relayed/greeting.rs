@@ -5,6 +5,12 @@ use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::{Deadline, KILLED};
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::PROTOCOL;
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -15,15 +21,9 @@ use super::portable;
 use super::upload::Upload;
 use crate::api::options::Host;
 use crate::diag::boot::{HostFailure, HostProblem};
-use crate::diag::reason::Reason;
 use crate::os;
 use crate::process::launch::{self, Executable, NEEDS};
-use crate::protocol::link::reader::Reader;
-use crate::protocol::wire::PROTOCOL;
-use crate::protocol::wire::frame::{Item, Stream};
-use crate::protocol::wire::message;
 use crate::protocol::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
-use crate::util::timeouts::{Deadline, KILLED};
 
 /// The time limit from starting a launcher such as `ssh` until its host is ready to start nodes. In this time the
 /// launcher may copy the executable, pull an image or wait in a queue. The limit is below a test's default time limit,

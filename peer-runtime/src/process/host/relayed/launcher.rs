@@ -5,17 +5,17 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
+use peer_node::protocol::link::reader::Reader;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::api::options::Signal;
-use crate::diag::reason::Reason;
 use crate::process::client::{self, Process, SpawnRequest, Spawned};
 use crate::process::launch::NOT_REMOVED;
-use crate::protocol::link::reader::Reader;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::Deadline;
 
 /// How many bytes of a launcher's most recent output are kept.
 pub(super) const KEPT: usize = 4 << 10;

@@ -3,12 +3,13 @@
 use std::net::IpAddr;
 use std::{env, io};
 
-use crate::api::ip;
+use peer_base::util::name;
+use peer_node::api::ip;
+
 use crate::api::options::{Host, Launcher};
 use crate::api::peer_ip::HostAddress;
 use crate::os;
 use crate::protocol::wire::relay::Network;
-use crate::util::name;
 
 /// Describes the network of this process.
 pub(super) fn describe() -> io::Result<Network> {

@@ -11,13 +11,13 @@ use std::time::{Duration, SystemTime};
 use object::Endianness;
 use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
+use peer_base::util::name;
 
 use crate::os;
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
 use crate::os::processes;
 use crate::os::secure_dir;
 use crate::resources;
-use crate::util::name;
 
 /// How long a portable copy is kept after its last use, because a test may still be running it in a container.
 const COPY_KEPT: Duration = Duration::from_secs(60 * 60);

@@ -6,12 +6,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use peer_node::protocol::wire::MAIN;
+
 use super::files::Transfer;
 use super::portable;
 use crate::os::loader::{self, LIBRARY_PATH, LOADER};
 use crate::process::client::SpawnRequest;
 use crate::process::launch::RELEASES;
-use crate::protocol::wire::MAIN;
 use crate::protocol::wire::relay::RelayHello;
 use crate::util::cargo;
 

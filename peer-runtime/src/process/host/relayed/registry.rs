@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
 use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
@@ -15,7 +16,6 @@ use crate::diag::boot::HostFailure;
 use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::FetchedFile;
-use crate::util::mutex::Mutex;
 
 /// How long an exiting process waits for its connections to other hosts to close.
 const DISCONNECT: Duration = Duration::from_secs(2);

@@ -8,6 +8,13 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
+use peer_node::protocol::wire::{MAGIC, PROTOCOL};
 use rustix::process::Signal;
 use rustix::stdio;
 use rustix::termios::{self, OptionalActions};
@@ -19,22 +26,15 @@ use super::network;
 use super::new_file::NewFile;
 use super::trunk::Trunk;
 use crate::api::options::EnvValue;
-use crate::diag::reason::Reason;
 use crate::os;
 use crate::os::loader::{self, LIBRARY_PATH, PORTABLE};
 use crate::os::secure_dir;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned};
-use crate::protocol::link::reader::Reader;
-use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::keeper::{Exit, ProcessEvent, ProcessRequest};
 use crate::protocol::wire::relay::{
     FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PORTABLE_RELAY, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
 };
-use crate::protocol::wire::{MAGIC, PROTOCOL};
 use crate::resources;
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::threads;
 
 /// The lowest descriptor number for the connection. Lower numbers belong to the standard streams.
 const FIRST_FREE: i32 = 3;

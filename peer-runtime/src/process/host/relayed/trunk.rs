@@ -6,6 +6,12 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
+use peer_node::protocol::link::reader::{Read, Reader};
+use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::message;
 use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,13 +22,7 @@ use tokio::task::JoinHandle;
 
 use crate::os;
 use crate::protocol::link::outbox::Outbox;
-use crate::protocol::link::reader::{Read, Reader};
-use crate::protocol::wire::frame::{Item, Stream};
-use crate::protocol::wire::message;
 use crate::protocol::wire::relay::{CHUNK, LIMIT, PipeId, Relayed, WINDOW};
-use crate::util::io_thread;
-use crate::util::mutex::Mutex;
-use crate::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
 
 /// Why the stream ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

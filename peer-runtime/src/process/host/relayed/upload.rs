@@ -5,19 +5,19 @@ use std::ffi::OsString;
 use std::io;
 use std::os::fd::OwnedFd;
 
+use peer_base::diag::reason::Reason;
+use peer_node::protocol::link::reader::Reader;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{portable, trunk};
 use crate::api::options::StartOptions;
-use crate::diag::reason::Reason;
 use crate::os;
 use crate::os::loader::{EXECUTABLE, PORTABLE};
 use crate::os::processes;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch;
-use crate::protocol::link::reader::Reader;
 
 /// Limits the number of concurrent uploads, because each upload holds the executable in memory.
 static UPLOADS: Semaphore = Semaphore::const_new(4);

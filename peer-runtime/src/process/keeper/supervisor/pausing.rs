@@ -2,14 +2,15 @@
 
 use std::io;
 
+use peer_base::util::timeouts::{Deadline, PAUSED};
 use rustix::io::Errno;
 use rustix::process::Signal;
 
 use super::{Supervisor, event};
 use crate::os::process_tag::ProcessTag;
+use crate::os::tree;
 use crate::os::tree::Found;
 use crate::protocol::wire::keeper::ProcessEvent;
-use crate::util::timeouts::{Deadline, PAUSED};
 
 impl Supervisor {
     pub(in crate::process::keeper) fn pause(&mut self, tag: ProcessTag, turn: u32) {
@@ -25,7 +26,7 @@ impl Supervisor {
         let mut errno = None;
         for Found { seen, .. } in found {
             if child.paused.contains(&(seen.pid, seen.started))
-                && let Err(error) = seen.signal(Signal::CONT)
+                && let Err(error) = tree::signal(&seen, Signal::CONT)
                 && error.raw_os_error() != Some(Errno::SRCH.raw_os_error())
             {
                 errno = error.raw_os_error();
@@ -52,7 +53,7 @@ impl Supervisor {
             }
             still = false;
             child.paused.insert((seen.pid, seen.started));
-            if let Err(error) = seen.signal(Signal::STOP) {
+            if let Err(error) = tree::signal(seen, Signal::STOP) {
                 let gone = error.raw_os_error() == Some(Errno::SRCH.raw_os_error());
                 errno = errno.or(error.raw_os_error().filter(|_| !gone));
             }

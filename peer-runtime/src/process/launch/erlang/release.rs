@@ -5,10 +5,11 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use peer_node::distribution::flags::{self, Flag};
+use peer_node::term::{Atom, Term};
+
 use super::variables::variable;
 use crate::api::options::EnvValue;
-use crate::distribution::flags::{self, Flag};
-use crate::term::{Atom, Term};
 
 /// The release's flags that are dropped, because the test itself names, connects and supervises the node.
 const REPLACED: [&str; 15] = [

@@ -1,0 +1,12 @@
+//! The plain data of diagnostics: source locations, stack frames, exit reasons and crash reports.
+
+pub mod backtrace;
+pub mod crash_report;
+pub mod location;
+pub mod node_id;
+pub mod own_code;
+pub mod place;
+pub mod reason;
+pub mod span;
+pub mod stack_frame;
+pub mod trace;

@@ -1,0 +1,42 @@
+//! The report of where in its code a process crashed.
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::diag::location::Location;
+
+/// Describes where in its code a process crashed. A relay sends this report as the last part of a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashReport {
+    /// The location of the crash in the user's code, as text, or another explanation of the crash.
+    pub place: Option<String>,
+    /// Additional details for the crash dump.
+    pub details: String,
+    pub is_overflow: bool,
+    /// The source location that `place` mentions. An older relay does not send this field.
+    #[serde(deserialize_with = "unless_absent")]
+    pub location: Option<Location>,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn unless_absent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Location>, D::Error> {
+    Ok(Option::deserialize(deserializer).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type WithoutLocation = (Option<String>, String, bool);
+
+    #[test]
+    fn a_report_is_understood_with_and_without_its_location() {
+        let older: WithoutLocation = (Some("at src/kv.rs:7:5".to_owned()), "frames".to_owned(), true);
+        let (place, details, is_overflow) = older.clone();
+        let report = CrashReport { place, details, is_overflow, location: Location::parse("src/kv.rs:7:5") };
+        let bytes = postcard::to_stdvec(&report).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
+        assert_eq!(postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(), older);
+        let bytes = postcard::to_stdvec(&older).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), CrashReport { location: None, ..report });
+    }
+}

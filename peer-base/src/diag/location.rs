@@ -1,0 +1,53 @@
+//! A location in source code.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A location in source code.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Location {
+    pub file: String,
+    pub line: u32,
+    pub column: Option<u32>,
+}
+
+impl Location {
+    /// Reads `file:line` or `file:line:column`, the form that panics and backtraces have.
+    pub fn parse(text: &str) -> Option<Self> {
+        let number = |text: &str| {
+            let (rest, digits) = text.rsplit_once(':')?;
+            Some((rest.to_owned(), digits.parse().ok()?))
+        };
+        let (rest, last) = number(text)?;
+        Some(match number(&rest) {
+            Some((file, line)) => Self { file, line, column: Some(last) },
+            None => Self { file: rest, line: last, column: None },
+        })
+    }
+
+    pub fn is_same_line(&self, other: &Self) -> bool {
+        self.file == other.file && self.line == other.line
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)?;
+        self.column.map_or(Ok(()), |column| write!(f, ":{column}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_location_is_printed_as_it_was_read() {
+        for text in ["src/kv.rs:7:5", "src/kv.rs:7", "<anon>:1:13", "a:b/kv.rs:7"] {
+            assert_eq!(Location::parse(text).unwrap().to_string(), text);
+        }
+        assert_eq!(Location::parse("src/kv.rs:7").map(|it| (it.line, it.column)), Some((7, None)));
+        assert_eq!([Location::parse("src/kv.rs"), Location::parse("src/kv.rs:x")], [None, None]);
+    }
+}

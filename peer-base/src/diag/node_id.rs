@@ -1,0 +1,32 @@
+//! Identifies the node that a piece of evidence is about.
+
+use std::fmt;
+use std::sync::Arc;
+
+/// A node of a test.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NodeId {
+    /// The node name without the host, as it appears in consoles and JSON files.
+    pub name: Arc<str>,
+    /// The name that the test's source code uses for the node, such as `nodes[1]`.
+    pub label: Option<Arc<str>>,
+}
+
+impl NodeId {
+    /// Creates an id with a name and no label.
+    pub fn named(name: &str) -> Self {
+        Self { name: name.into(), label: None }
+    }
+
+    /// The label, or else the name.
+    pub fn shown(&self) -> &str {
+        self.label.as_ref().unwrap_or(&self.name)
+    }
+}
+
+/// Formats the label, or else the name, in backquotes.
+impl fmt::Display for NodeId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}`", self.shown())
+    }
+}

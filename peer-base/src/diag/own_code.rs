@@ -1,0 +1,36 @@
+//! Recognises the functions and types of `peer` itself by their paths, in stacks and in debug information.
+
+/// The crates of `peer` whose code runs in a node or a test. A module has the same path in whichever crate it is, and
+/// servers that were built with earlier releases have all modules in `peer_runtime`.
+pub(crate) const CRATES: [&str; 6] =
+    ["peer_base", "peer_etf", "peer_history", "peer_inspect", "peer_node", "peer_runtime"];
+
+/// Whether `path` begins with a crate of `peer`, followed by `module`. An empty `module` matches the whole crate.
+pub fn starts_with(path: &str, module: &str) -> bool {
+    path.split_once("::").is_some_and(|(name, rest)| CRATES.contains(&name) && rest.starts_with(module))
+}
+
+/// Like [`starts_with`], but at any position, such as in a generic argument or in `<T as Trait>::method`.
+pub fn mentions(path: &str, module: &str) -> bool {
+    let begins_word = |at: usize| !path[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');
+    path.match_indices("peer_").any(|(at, _)| begins_word(at) && starts_with(&path[at..], module))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_module_is_found_in_the_crates_of_all_releases() {
+        assert!(mentions("peer_node::node::lead::Lead::wait", "node::lead"));
+        assert!(mentions("<peer_runtime::node::lead::Lead as core::ops::Drop>::drop", "node::lead"));
+        assert!(!mentions("peer_node::node::serve::serve", "node::lead"));
+    }
+
+    #[test]
+    fn similar_names_of_a_user_are_not_ours() {
+        for path in ["my_peer_node::node::lead", "p2p::peer_node::node::lead", "peer_nodes::node::lead"] {
+            assert!(!mentions(path, ""), "{path}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds the source location of user code in a stack.
+
+use crate::diag::location::Location;
+use crate::diag::stack_frame::StackFrame;
+use crate::diag::trace::{Trace, UserFrame};
+
+/// The maximum number of callers that a trace lists.
+const CALLERS: usize = 5;
+
+/// Returns the frames of an overflowed stack, starting at the first recursive call. The calls inside it are skipped,
+/// because they merely happened to hit the limit.
+pub fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
+    let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
+    &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
+}
+
+/// Extracts the user frames, and the function that the innermost one called. Returns `None` if there are no user
+/// frames.
+pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
+    let at = frames.iter().position(StackFrame::is_of_user)?;
+    // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`, which are uninformative.
+    let name = |frame: &StackFrame| {
+        Some(short_name(&frame.function))
+            .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
+    };
+    let of_user = |frame: &StackFrame| match frame.location.as_deref().and_then(Location::parse) {
+        None => UserFrame { function: frame.function.clone(), location: None },
+        location => UserFrame { function: name(frame).unwrap_or_default(), location },
+    };
+    let mut users: Vec<_> = frames[at..].iter().filter(|frame| frame.is_of_user()).map(of_user).collect();
+    // An attribute such as `#[instrument]` wraps a function in another one at the same line.
+    users.dedup();
+    users.truncate(1 + CALLERS);
+    Some(Trace { callee: frames[..at].last().and_then(name), frames: users })
+}
+
+/// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+pub fn place(frames: &[StackFrame]) -> Option<String> {
+    Some(trace(frames)?.place())
+}
+
+/// Like [`place`], with a further line for each caller in the user's code.
+pub fn path(frames: &[StackFrame]) -> Option<String> {
+    Some(trace(frames)?.path())
+}
+
+/// Shortens a function path to `Type::method`, or to the bare name for a free function.
+pub fn short_name<'a>(function: &'a str) -> String {
+    // Ignore matches inside generic arguments, which may also contain closures:
+    // `block_on<kv::main::{async_block_env#0}>`.
+    let before = |function: &'a str, mark| {
+        let is_open = |text: &str| text.matches('<').count() + text.matches("->").count() > text.matches('>').count();
+        function.match_indices(mark).map(|(at, _)| &function[..at]).find(|text| !is_open(text))
+    };
+    let function = before(function, "::{").unwrap_or(function);
+    // With `v0` mangling, the name includes generic arguments, as in `sleep::<u8>`.
+    let function = before(function, "::<").filter(|_| function.ends_with('>')).unwrap_or(function);
+    let mut depth = 0_u32;
+    let at = function.char_indices().rev().find(|(at, c)| {
+        depth += u32::from(*c == '>' && !function[..*at].ends_with('-'));
+        depth = depth.saturating_sub(u32::from(*c == '<'));
+        depth == 0 && function[..*at].ends_with("::")
+    });
+    let (path, name) = function.split_at(at.map_or(0, |(at, _)| at));
+    let name = name.split('<').next().unwrap_or_default();
+    // The path now looks like `<std::process::Child as Trait>::` or `std::sync::Mutex<T>::`.
+    let path = path.trim_end_matches("::").trim_start_matches('<');
+    let path = path.split([' ', '<', '>']).next().unwrap_or_default();
+    match path.rsplit("::").next() {
+        Some(owner) if owner.starts_with(|c: char| c.is_ascii_uppercase()) => format!("{owner}::{name}"),
+        _ => name.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn frame(function: &str, location: &str) -> StackFrame {
+        StackFrame::at(function.to_owned(), location, "")
+    }
+
+    #[test]
+    fn functions_have_short_names() {
+        let short = short_name;
+        assert_eq!(short("std::sync::poison::mutex::Mutex<alloc::vec::Vec<u8>>::lock"), "Mutex::lock");
+        assert_eq!(short("tokio::sync::mutex::Mutex<T>::lock::{{closure}}::{{closure}}"), "Mutex::lock");
+        assert_eq!(short("<std::process::Child>::wait"), "Child::wait");
+        assert_eq!(short("<std::net::TcpStream as std::io::Read>::read"), "TcpStream::read");
+        assert_eq!([short("std::thread::functions::park"), short("poll<kv::Row>")], ["park", "poll"]);
+        for function in [
+            "block_on<depot::catalog::{async_block_env#0}>",
+            "block_on<depot::catalog::refresh::{closure_env#0}, fn() -> u8>",
+            "futures_executor::local_pool::block_on::<depot::catalog::load::<u8>::{closure#0}>::{closure#1}",
+        ] {
+            assert_eq!(short(function), "block_on", "{function}");
+        }
+    }
+
+    #[test]
+    fn the_place_is_that_of_the_users_code() {
+        let lock = frame("std::sync::Mutex<T>::lock", "/rustc/1/library/std/src/sync/mutex.rs:1:1");
+        let own = frame("peer_runtime::node::call::run", "peer-runtime/src/node/call.rs:7:7");
+        let inner = frame("kv::sum", "src/kv.rs:2:3");
+        let outer = frame("kv::sum", "src/kv.rs:4:5");
+        assert_eq!(place(&[lock.clone(), inner.clone(), own.clone()]).unwrap(), "at src/kv.rs:2:3 in `Mutex::lock`");
+        let nested = [inner, outer.clone(), outer, own.clone()];
+        assert_eq!(place(&nested).unwrap(), "at src/kv.rs:2:3");
+        assert_eq!(place(recursion(&nested)).unwrap(), "at src/kv.rs:4:5");
+        assert_eq!(place(&[lock, own]), None);
+    }
+}

@@ -1,0 +1,87 @@
+//! Why a peer goes down: its exit status, a signal, a lost connection.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::os;
+
+/// Why a peer is down. Only the first reason is kept.
+///
+/// Mirrors the reason in OTP's `{down, Reason}`.
+///
+/// ```
+/// assert_eq!(peer::Reason::Exited(3).to_string(), "exit status 3");
+/// assert_eq!(peer::Reason::Killed(9).to_string(), "killed by signal 9 (SIGKILL)");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Reason {
+    /// The origin stopped the peer.
+    Stopped,
+    /// The peer was linked to a scope, and that scope ended.
+    ScopeEnded,
+    /// The peer's process exited by itself, with this exit status.
+    Exited(i32),
+    /// The signal with this number killed the peer's process.
+    Killed(i32),
+    /// The control connection closed while the process was still running. The process was then killed.
+    ConnectionClosed,
+    /// The peer stopped answering heartbeats. Heartbeats are used on connections that can become half-open.
+    Silent,
+    /// The peer violated the protocol. The text says how.
+    Protocol(String),
+    /// The keeper, the process between the origin and its peers, was killed; its peers ended with it.
+    KeeperLost,
+    /// The connection to the peer's host was lost. The text names the host and says why. The peer may keep running
+    /// until the host notices the loss and ends it.
+    HostLost(String),
+    /// The origin could not read from the peer, for example because the origin had too few file descriptors. The text
+    /// says why.
+    Unheard(String),
+    /// The peer's executable does not contain this crate, so it cannot become a node.
+    NoNode,
+    /// The peer did not start within the `wait_boot` time limit.
+    BootTimeout,
+}
+
+impl Reason {
+    /// Whether the process died from a processor trap, such as a segmentation fault. Neither a stop request nor the
+    /// exit of another node excuses such a crash.
+    #[doc(hidden)]
+    pub fn is_trap(&self) -> bool {
+        matches!(self, Self::Killed(signal) if os::is_trap(*signal))
+    }
+
+    /// Formats the reason together with `explanation`, which may be a source location such as `at src/kv.rs:7:5`.
+    #[doc(hidden)]
+    pub fn explained(&self, explanation: Option<&str>) -> String {
+        match explanation {
+            Some(place) if place.starts_with("at ") => format!("{self} {place}"),
+            Some(explanation) => format!("{self}: {explanation}"),
+            None => self.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stopped => f.write_str("stopped by its origin"),
+            Self::ScopeEnded => f.write_str("its test or group ended"),
+            Self::Exited(status) => write!(f, "exit status {status}"),
+            Self::Killed(signal) => match os::signal_name(*signal) {
+                Some(name) => write!(f, "killed by signal {signal} (SIG{name})"),
+                None => write!(f, "killed by signal {signal}"),
+            },
+            Self::ConnectionClosed => f.write_str("the control connection closed"),
+            Self::Silent => f.write_str("no heartbeat on the control connection"),
+            Self::Protocol(what) => write!(f, "broke the protocol: {what}"),
+            Self::KeeperLost => f.write_str("killed with the keeper"),
+            Self::HostLost(why) => write!(f, "lost the connection to host {why}"),
+            Self::Unheard(why) => write!(f, "the origin could not read from it: {why}; see `ulimit -n`"),
+            Self::NoNode => f.write_str("its executable does not use the crate `peer`"),
+            Self::BootTimeout => f.write_str("did not start in time"),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Where a thread or a task is in the user's code.
+
+use crate::diag::location::Location;
+
+/// The stack frames of a thread or task that belong to user code.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Trace {
+    /// The short name of the function that the innermost user frame called, such as `Mutex::lock`.
+    pub callee: Option<String>,
+    /// The user frames, innermost first.
+    pub frames: Vec<UserFrame>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UserFrame {
+    /// The function's short name, or its full path if the frame has no source location.
+    pub function: String,
+    pub location: Option<Location>,
+}
+
+impl Trace {
+    /// Returns the source location of the innermost frame.
+    pub fn location(&self) -> Option<&Location> {
+        self.frames.first()?.location.as_ref()
+    }
+
+    /// Formats the innermost user frame and the function that it called: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+    pub fn place(&self) -> String {
+        let at = match self.frames.first() {
+            Some(UserFrame { location: Some(location), .. }) => format!("at {location}"),
+            Some(UserFrame { function, .. }) => format!("at `{function}`"),
+            None => "in a library".to_owned(),
+        };
+        self.callee.iter().fold(at, |at, callee| format!("{at} in `{callee}`"))
+    }
+
+    /// Like [`place`](Self::place), with a further line for each caller.
+    pub fn path(&self) -> String {
+        self.frames.iter().skip(1).fold(self.place(), |text, UserFrame { function, location }| match location {
+            Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
+            Some(location) => format!("{text}\n  from {location} (`{function}`)"),
+            None => format!("{text}\n  from `{function}`"),
+        })
+    }
+}

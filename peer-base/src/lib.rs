@@ -1,0 +1,23 @@
+//! The foundation that the other crates of `peer` share: locks, deadlines, the I/O thread, the operating-system calls of a
+//! node, and the plain data of diagnostics.
+//!
+//! This crate has no features, so it is the same in a server and in a test. Use it only through `peer` or `peer-node`:
+//! its own interface changes without notice. The modules are listed in the order in which they may import each other.
+
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
+compile_error!("among Unix systems, `peer` supports only Linux and macOS");
+
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod util;
+
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod os;
+
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod diag;
+
+pub use diag::reason::Reason;
+pub use util::timeouts::UNLIMITED;

@@ -1,0 +1,267 @@
+//! The signal handler that lets the origin inspect a crashing node.
+//!
+//! The handler writes the registers of the crashing thread to the console, and waits until the origin has copied the
+//! stack. Then the node dies as usual. If the server has closed the console descriptor, the node dies at once. The
+//! origin gets the exit status from the keeper in either case.
+//!
+//! In a node that has no `main`, this handler also reports stack overflows. The standard library installs its own
+//! handler only when it calls `main`, so a node that serves before `main` would otherwise die of SIGSEGV without a
+//! message.
+
+use std::cell::{Cell, RefCell};
+use std::ffi::{c_int, c_void};
+use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
+use std::time::Duration;
+
+use crate::os::crash_notice::{CrashNotice, FrameRegisters};
+use crate::util::timeouts::LOOK_AT_CRASH;
+
+/// How long a crashing node waits for its origin before it repeats the crash notice.
+const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
+
+/// The size of the signal handler's stack, not counting the signal frame that the kernel stores there. The handler
+/// calls only simple functions such as `write`.
+const HANDLER_STACK: usize = 16 << 10;
+/// A fault within this distance of the stack's lowest address counts as a stack overflow, since a large frame may reach
+/// that far below the stack.
+const GUARD: usize = 64 << 10;
+
+thread_local! {
+    /// The lowest address of this thread's stack; 0 where it is not known.
+    static STACK_LOW: Cell<usize> = const { Cell::new(0) };
+    static STACK: RefCell<Option<HandlerStack>> = const { RefCell::new(None) };
+}
+
+static INSTALLED: AtomicBool = AtomicBool::new(false);
+
+/// The signals that a process raises itself when it crashes.
+pub const CRASH_SIGNALS: [c_int; 5] = [libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGABRT];
+
+/// The exit status of a process whose `main` panicked. The panic message already gives the source location.
+const PANICKED: c_int = 101;
+
+/// The action that each crash signal had before this module installed its handler.
+static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] = [const { OnceLock::new() }; CRASH_SIGNALS.len()];
+
+/// The pid of the process whose crashes are announced to the origin. The pid tells this process apart from its forked
+/// children, which must not announce crashes.
+static WATCHED: AtomicI32 = AtomicI32::new(0);
+/// A duplicate of the console descriptor, and its inode number. Redirecting standard error does not affect the
+/// duplicate.
+static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
+/// Set to 1 once the origin has copied the stack of the crashing thread.
+static IS_SEEN: AtomicU32 = AtomicU32::new(0);
+/// The value of [`WATCHED`] while a crashing thread waits for the origin to copy its stack.
+const ANNOUNCED: i32 = -1;
+
+/// Installs the handler for the first `count` signals.
+fn install(count: usize) {
+    for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
+        previous.get_or_init(|| {
+            // SAFETY: the actions are zeroed, which is valid for them, and the handler only does what a signal handler may
+            // do.
+            unsafe {
+                let (mut action, mut previous): (libc::sigaction, libc::sigaction) =
+                    (std::mem::zeroed(), std::mem::zeroed());
+                action.sa_sigaction = handle as *const () as usize;
+                action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
+                libc::sigaction(*signal, &raw const action, &raw mut previous);
+                previous
+            }
+        });
+    }
+}
+
+/// Reports stack overflows of the threads that call [`watch_this_thread`] from now on.
+pub(super) fn handle_stack_overflow() {
+    INSTALLED.store(true, Ordering::Relaxed);
+    install(2);
+}
+
+/// Installs the handler for all crash signals.
+pub fn catch_crashes() {
+    install(CRASH_SIGNALS.len());
+}
+
+/// One thread's alternate stack for the signal handler. It is disabled when the thread ends.
+///
+/// The memory comes from `malloc`, because the program's allocator may use thread state that the standard library has
+/// not yet set up.
+struct HandlerStack(*mut c_void, usize);
+
+impl Drop for HandlerStack {
+    fn drop(&mut self) {
+        STACK_LOW.set(0);
+        let none = libc::stack_t { ss_sp: std::ptr::null_mut(), ss_flags: libc::SS_DISABLE, ss_size: self.1 };
+        // SAFETY: the stack is disabled before it is freed, and the pointer came from `malloc`.
+        unsafe {
+            libc::sigaltstack(&raw const none, std::ptr::null_mut());
+            libc::free(self.0);
+        }
+    }
+}
+
+/// Gives the calling thread a stack for the handler, if the handler is installed.
+pub fn watch_this_thread() {
+    if !INSTALLED.load(Ordering::Relaxed) || STACK_LOW.get() != 0 {
+        return;
+    }
+    // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not provide.
+    let frame = unsafe { libc::getauxval(libc::AT_MINSIGSTKSZ) };
+    let size = HANDLER_STACK + usize::try_from(frame).unwrap_or_default();
+    // SAFETY: `malloc` takes any size.
+    let stack = HandlerStack(unsafe { libc::malloc(size) }, size);
+    if stack.0.is_null() {
+        return;
+    }
+    // SAFETY: the attributes are initialised by the first call, read, and destroyed; the handler's stack is stored in a
+    // thread local, which disables it before it is freed.
+    unsafe {
+        let mut attributes: libc::pthread_attr_t = std::mem::zeroed();
+        if libc::pthread_getattr_np(libc::pthread_self(), &raw mut attributes) != 0 {
+            return;
+        }
+        let (mut low, mut size) = (std::ptr::null_mut::<c_void>(), 0);
+        if libc::pthread_attr_getstack(&raw const attributes, &raw mut low, &raw mut size) == 0 {
+            let alternative = libc::stack_t { ss_sp: stack.0, ss_flags: 0, ss_size: stack.1 };
+            libc::sigaltstack(&raw const alternative, std::ptr::null_mut());
+            STACK_LOW.set(low as usize);
+        }
+        libc::pthread_attr_destroy(&raw mut attributes);
+    }
+    STACK.set(Some(stack));
+}
+
+unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: the kernel passes a valid `info` and `context`; reading constant-initialised values, `write`, `sigaction`
+    // and `abort` are allowed in a handler.
+    unsafe {
+        let (address, low) = ((*info).si_addr() as usize, STACK_LOW.get());
+        let is_fault = matches!(signal, libc::SIGSEGV | libc::SIGBUS);
+        let overflows = is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
+        if overflows {
+            let text = b"\nthread has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
+            libc::write(2, text.as_ptr().cast(), text.len());
+        }
+        super::last_words::save(signal);
+        announce(registers(&*context.cast()));
+        if overflows {
+            libc::abort();
+        }
+        // Restores the previous action. When this returns, the same fault occurs again.
+        let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
+        if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
+            libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
+        }
+        if (*info).si_code <= 0 {
+            // The signal came from `abort` or from another process, so no fault will recur on return. Raise the signal
+            // again explicitly.
+            libc::raise(signal);
+        }
+    }
+}
+
+/// Captures the caller's registers. They are valid only as long as the caller's stack frame is live.
+#[inline(always)]
+pub(super) fn own_context() -> libc::ucontext_t {
+    // SAFETY: a context is zeroed, which is valid for it, before the C library fills it.
+    unsafe {
+        let mut context: libc::ucontext_t = std::mem::zeroed();
+        libc::getcontext(&raw mut context);
+        context
+    }
+}
+
+/// Extracts the registers needed for unwinding from a signal context.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+    let register = |at: c_int| context.uc_mcontext.gregs[at as usize].cast_unsigned();
+    [register(libc::REG_RIP), register(libc::REG_RSP), register(libc::REG_RBP), 0]
+}
+
+/// Extracts the registers needed for unwinding from a signal context.
+#[cfg(target_arch = "aarch64")]
+pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+    [context.uc_mcontext.pc, context.uc_mcontext.sp, context.uc_mcontext.regs[29], context.uc_mcontext.regs[30]]
+}
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
+    [0; 4]
+}
+
+/// Asks the origin to inspect this process before it ends, and waits for that. Only the first crash is announced.
+/// `registers` are the registers at the fault.
+fn announce(registers: FrameRegisters) {
+    let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
+    // SAFETY: `getpid` has no arguments and cannot fail.
+    let pid = unsafe { libc::getpid() };
+    let is_first = match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
+        Ok(_) => true,
+        // Another thread has already announced a crash. This thread must wait too, or it would end the process before
+        // the origin has inspected it.
+        Err(ANNOUNCED) => false,
+        Err(_) => return,
+    };
+    let line = CrashNotice { registers }.line();
+    let again = libc::timespec { tv_sec: 0, tv_nsec: ANNOUNCE_AGAIN.subsec_nanos().into() };
+    for _ in 0..LOOK_AT_CRASH.as_millis() / ANNOUNCE_AGAIN.as_millis() {
+        // SAFETY: the system calls get valid pointers, and are allowed in a handler.
+        unsafe {
+            if is_first {
+                // Write the notice in every iteration: the origin may have missed the previous one if it was split
+                // across two reads.
+                libc::write(console.as_raw_fd(), line.bytes().as_ptr().cast(), line.bytes().len());
+            }
+            libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAIT, 0, &raw const again);
+        }
+        if IS_SEEN.load(Ordering::Acquire) != 0 {
+            break;
+        }
+    }
+}
+
+/// Lets the crashing process end, after the origin has inspected it.
+pub fn crash_is_seen() {
+    IS_SEEN.store(1, Ordering::Release);
+    // SAFETY: the futex word is a static, so it lives as long as the process.
+    unsafe { libc::syscall(libc::SYS_futex, IS_SEEN.as_ptr(), libc::FUTEX_WAKE, i32::MAX) };
+}
+
+/// Arranges for the origin to inspect this process when it crashes or exits with an error status.
+pub fn announce_crashes(console: BorrowedFd<'static>) {
+    let inode = inode(&console);
+    CONSOLE.get_or_init(|| (console, inode));
+    install(CRASH_SIGNALS.len());
+    WATCHED.store(std::process::id().cast_signed(), Ordering::Relaxed);
+    crate::os::at_exit_with(announce_exit);
+}
+
+/// Marks the coming exit as intentional, so that it is not announced to the origin.
+pub fn expect_exit() {
+    WATCHED.store(0, Ordering::Relaxed);
+}
+
+/// Whether a thread has announced a crash and still waits for the origin's answer. If no crash has been announced, this
+/// also turns off future announcements.
+pub fn has_unseen_crash() -> bool {
+    let before = WATCHED.compare_exchange(std::process::id().cast_signed(), 0, Ordering::Relaxed, Ordering::Relaxed);
+    before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
+}
+
+/// Whether the location of the `exit` call helps to explain this exit status: false for success and for a panic.
+pub fn has_exit_site(status: c_int) -> bool {
+    status != 0 && status != PANICKED
+}
+
+fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
+    Some(rustix::fs::fstat(fd).ok()?.st_ino)
+}
+
+extern "C" fn announce_exit(status: c_int, _: *mut c_void) {
+    if has_exit_site(status) {
+        announce(registers(&own_context()));
+    }
+}

@@ -1,0 +1,75 @@
+//! Detects whether the main thread of this process has blocked since a given moment.
+
+use std::fs;
+
+use crate::os::processes;
+
+/// A snapshot of the main thread's scheduling counters.
+#[derive(Debug)]
+pub struct MainThread(Option<Activity>);
+
+impl MainThread {
+    pub fn now() -> Self {
+        Self(Activity::read())
+    }
+
+    /// Whether the main thread has blocked since this snapshot. This is an estimate from the kernel's counters. Returns
+    /// `true` if the counters are unavailable.
+    pub fn has_waited_since(&self) -> bool {
+        self.0.zip(Activity::read()).is_none_or(|(before, now)| now.has_waited_since(before))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Activity {
+    /// The thread's state letter, as `ps` shows it.
+    state: u8,
+    /// The number of voluntary context switches.
+    switches: u64,
+    /// The number of major page faults, which need a page that is not in memory.
+    major_faults: u64,
+}
+
+impl Activity {
+    fn read() -> Option<Self> {
+        let pid = std::process::id();
+        let stat = fs::read(format!("/proc/self/task/{pid}/stat")).ok()?;
+        let mut fields = processes::after_name(&stat)?;
+        // The state is field 3 of the `stat` file, and the major fault count is field 12.
+        let (state, major_faults) = (fields.next()?.bytes().next()?, fields.nth(8)?.parse().ok()?);
+        let status = fs::read_to_string("/proc/self/status").ok()?;
+        let switches = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
+        Some(Self { state, switches: switches.trim().parse().ok()?, major_faults })
+    }
+
+    /// Whether the thread has blocked since `before`.
+    ///
+    /// One context switch is subtracted per major fault, because a busy thread also gives up its processor while the
+    /// kernel reads its code from disk. Some faults cause no switch, so a sleeping thread counts as blocked regardless
+    /// of the counters.
+    fn has_waited_since(self, before: Self) -> bool {
+        // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
+        let faults = self.major_faults + u64::from(self.state == b'D');
+        self.state == b'S' || self.switches + before.major_faults > before.switches + faults
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_fault_is_not_a_wait() {
+        let before = Activity { state: b'R', switches: 10, major_faults: 4 };
+        let has_waited =
+            |state, switches, major_faults| Activity { state, switches, major_faults }.has_waited_since(before);
+        assert!(!has_waited(b'R', 10, 4));
+        assert!(!has_waited(b'R', 12, 6));
+        assert!(!has_waited(b'R', 10, 5));
+        assert!(has_waited(b'R', 11, 4));
+        assert!(has_waited(b'R', 13, 6));
+        assert!(has_waited(b'S', 11, 5));
+        assert!(!has_waited(b'D', 11, 4));
+        assert!(has_waited(b'D', 12, 4));
+    }
+}

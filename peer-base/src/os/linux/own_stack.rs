@@ -1,0 +1,129 @@
+//! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes each thread copy its
+//! own stack.
+
+use std::fs::{self, File};
+use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::fs::FileExt;
+use std::ptr;
+use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
+
+use libc::{c_int, c_void};
+
+use super::crash;
+use super::snapshot::Snapshot;
+use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
+use crate::util::mutex::Mutex;
+use crate::util::timeouts::Deadline;
+
+/// The maximum number of stack bytes that are copied.
+const STACK: usize = 256 << 10;
+
+/// A request to copy a stack. The signalled thread fills in its registers and stack bytes.
+struct Copy {
+    registers: Snapshot,
+    stack: Vec<u8>,
+    /// A descriptor of `/proc/self/mem`. Reading the stack through it stops at unmapped memory, where a direct copy
+    /// would crash.
+    memory: RawFd,
+    is_done: AtomicBool,
+}
+
+/// Serializes the requests to copy a stack.
+static TURN: Mutex<()> = Mutex::new(());
+/// The id of the thread that is asked to copy its stack. The handler checks it, because the signal for an earlier
+/// request may arrive late.
+static TID: AtomicU32 = AtomicU32::new(0);
+/// The pending request. The signalled thread claims it by swapping in a null pointer.
+static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
+
+/// Copies the stacks of all threads of this process except the calling thread. Omits each thread that has not answered
+/// by the deadline.
+pub fn copy_process(deadline: Deadline) -> Option<ProcessCopy> {
+    let tasks = fs::read_dir("/proc/self/task").ok()?;
+    let tids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
+    let others = tids.filter(|tid| *tid != thread_id());
+    let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
+    let [maps, status] = ["/proc/self/maps", "/proc/self/status"].map(|it| fs::read_to_string(it).unwrap_or_default());
+    let executable = fs::read_link("/proc/self/exe").unwrap_or_default().to_string_lossy().into_owned();
+    threads.iter_mut().for_each(|thread| thread.trim(&maps));
+    Some(ProcessCopy { threads, maps, executable, status })
+}
+
+fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
+    ThreadSample { tid: None, start: registers.sp, registers, stack }
+}
+
+/// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
+/// not respond before the deadline, because it has exited or blocks the signal.
+pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
+    let memory = File::open("/proc/self/mem").ok()?;
+    let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
+    let copy = Copy { registers: Snapshot::default(), stack: vec![0; STACK], memory: descriptor, is_done };
+    let _turn = TURN.lock();
+    let copy = Box::into_raw(Box::new(copy));
+    TID.store(tid, Ordering::Release);
+    REQUEST.store(copy, Ordering::Release);
+    // SAFETY: the action is zeroed, which is valid for it, and its handler only does what a signal handler may do. The
+    // signal goes to a thread of this process. `copy` is shared until `is_done`, or until it is taken back.
+    unsafe {
+        let signal = libc::SIGRTMAX() - 3;
+        let mut action: libc::sigaction = std::mem::zeroed();
+        action.sa_sigaction = handle as *const () as usize;
+        action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
+        libc::sigaction(signal, &raw const action, ptr::null_mut());
+        let is_sent = libc::syscall(libc::SYS_tgkill, libc::getpid(), tid, signal) == 0;
+        while !(*copy).is_done.load(Ordering::Acquire) {
+            if !is_sent || deadline.left().is_zero() {
+                if REQUEST.swap(ptr::null_mut(), Ordering::AcqRel).is_null() {
+                    // The thread has already claimed the request and is copying its stack, so keep waiting.
+                    continue;
+                }
+                drop(Box::from_raw(copy));
+                return None;
+            }
+            std::thread::yield_now();
+        }
+        let Copy { registers, stack, .. } = *Box::from_raw(copy);
+        Some(sample(registers.for_unwinding(), stack))
+    }
+}
+
+/// Returns the registers and the stack of the calling thread.
+#[inline(never)]
+pub fn copy_own_stack() -> Option<ThreadSample> {
+    let (memory, mut stack) = (File::open("/proc/self/mem").ok()?, vec![0; STACK]);
+    let registers = crash::registers(&crash::own_context());
+    let size = memory.read_at(&mut stack, registers[1]).ok()?;
+    stack.truncate(size);
+    Some(sample(Registers::at_crash(registers), stack))
+}
+
+unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    // SAFETY: the kernel passes a valid context. A request lives until `is_done`. `pread` is allowed in a handler, and
+    // `errno` is restored for the code that the signal has interrupted.
+    unsafe {
+        if TID.load(Ordering::Acquire) != thread_id() {
+            return;
+        }
+        // Access the request through the raw pointer, not a reference to the whole struct: the requesting thread reads
+        // `is_done` concurrently.
+        let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
+        if !copy.is_null() {
+            let errno = *libc::__errno_location();
+            (*copy).registers = Snapshot::at_signal(&*context.cast());
+            let (stack, start) =
+                (&mut (*copy).stack, libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default());
+            let read = libc::pread((*copy).memory, stack.as_mut_ptr().cast(), stack.len(), start);
+            // `truncate` keeps the capacity, so it frees no memory and is safe in a signal handler.
+            stack.truncate(usize::try_from(read).unwrap_or_default());
+            *libc::__errno_location() = errno;
+            (*copy).is_done.store(true, Ordering::Release);
+        }
+    }
+}
+
+/// Returns the kernel's id of the calling thread.
+pub fn thread_id() -> u32 {
+    // Uses rustix, because glibc provides `gettid` only since version 2.30.
+    rustix::thread::gettid().as_raw_nonzero().get().unsigned_abs()
+}

@@ -1,0 +1,39 @@
+//! The registers of an interrupted thread, and the system call in which it waits.
+
+use super::crash;
+use crate::os::crash_notice::FrameRegisters;
+use crate::os::stack_copy::Registers;
+
+/// The registers of a thread at the moment when a signal or a tracer interrupted it.
+#[derive(Default)]
+pub struct Snapshot {
+    pub frame: FrameRegisters,
+    /// The number and the first argument of the thread's current system call.
+    pub call: [u64; 2],
+}
+
+impl Snapshot {
+    /// Reads the registers from the context of a signal handler. By then, the kernel has set up an interrupted system
+    /// call to be restarted.
+    pub fn at_signal(context: &libc::ucontext_t) -> Self {
+        #[cfg(target_arch = "x86_64")]
+        let call = [libc::REG_RAX, libc::REG_RDI].map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
+        #[cfg(target_arch = "aarch64")]
+        let call = [8, 0].map(|at| context.uc_mcontext.regs[at]);
+        #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+        let call = [0; 2];
+        Self { frame: crash::registers(context), call }
+    }
+
+    /// Returns the first argument of the system call `call`, if the thread is currently in that call.
+    pub fn argument_of(&self, call: libc::c_long) -> Option<u64> {
+        (self.call[0].cast_signed() == call).then_some(self.call[1])
+    }
+
+    pub fn for_unwinding(&self) -> Registers {
+        // Ignore small and negative values: on aarch64, the result of a finished call (a count or an error) replaces
+        // the futex address.
+        let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
+        Registers { futex, ..Registers::at_crash(self.frame) }
+    }
+}

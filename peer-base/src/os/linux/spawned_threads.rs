@@ -1,0 +1,150 @@
+//! Gives the threads of `std::thread` a stack for signal handlers, in a node that has no `main`.
+//!
+//! The standard library provides such stacks only after it has called `main`, and has no stable hook for new threads.
+//! Without such a stack, the kernel cannot run any handler after a stack overflow. So this module replaces
+//! `pthread_create` in the executable's import table, in this process only. Defining a `pthread_create` symbol instead
+//! would also affect servers, and would hide a sanitizer's version of the function. If the executable does not import
+//! the function, nothing changes.
+
+use std::cell::Cell;
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::sync::OnceLock;
+use std::{mem, ptr, slice, thread};
+
+use super::crash::{handle_stack_overflow, watch_this_thread};
+
+/// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel` unwind through it.
+type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
+type Create = unsafe extern "C" fn(*mut libc::pthread_t, *const libc::pthread_attr_t, Routine, *mut c_void) -> c_int;
+
+const NAME: &CStr = c"pthread_create";
+
+/// Tags of the dynamic section.
+const DT_PLTRELSZ: usize = 2;
+const DT_STRTAB: usize = 5;
+const DT_SYMTAB: usize = 6;
+const DT_RELA: usize = 7;
+const DT_RELASZ: usize = 8;
+const DT_JMPREL: usize = 23;
+const DT_RELACOUNT: usize = 0x6fff_fff9;
+
+/// The kinds of relocations that store the address of an imported function: `GLOB_DAT` and `JUMP_SLOT`.
+const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
+    &[6, 7]
+} else if cfg!(target_arch = "aarch64") {
+    &[1025, 1026]
+} else {
+    &[]
+};
+
+/// The original `pthread_create` that the executable imported.
+static CREATE: OnceLock<Create> = OnceLock::new();
+/// The start routine that the standard library uses for all its threads. Threads with another routine, such as those of
+/// C libraries, are left unchanged.
+static OF_STD: OnceLock<Routine> = OnceLock::new();
+
+thread_local! {
+    /// Whether this thread is calling `spawn` only to find out the value of [`OF_STD`].
+    static IS_PROBING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Reports stack overflows of the threads that the standard library spawns from now on. Call it once.
+pub fn report_stack_overflow() {
+    handle_stack_overflow();
+    // SAFETY: the name is a C string, and the C library's function of that name has this type. The callback uses no data.
+    unsafe {
+        let found = libc::dlsym(libc::RTLD_DEFAULT, NAME.as_ptr());
+        if found.is_null() || IMPORTS.is_empty() {
+            return;
+        }
+        CREATE.get_or_init(|| mem::transmute::<*mut c_void, Create>(found));
+        if libc::dl_iterate_phdr(Some(replace_import), ptr::null_mut()) != REPLACED {
+            return;
+        }
+    }
+    IS_PROBING.set(true);
+    // No thread starts here: `create` records the start routine and returns an error.
+    drop(thread::Builder::new().stack_size(0).spawn(|| {}));
+    IS_PROBING.set(false);
+}
+
+unsafe extern "C" fn create(
+    thread: *mut libc::pthread_t,
+    attributes: *const libc::pthread_attr_t,
+    routine: Routine,
+    argument: *mut c_void,
+) -> c_int {
+    if IS_PROBING.get() {
+        OF_STD.get_or_init(|| routine);
+        return libc::EAGAIN;
+    }
+    let is_of_std = OF_STD.get().is_some_and(|of_std| ptr::fn_addr_eq(*of_std, routine));
+    let routine = if is_of_std { start } else { routine };
+    // SAFETY: these are the caller's arguments, and `start` passes `argument` on to the caller's routine.
+    CREATE.get().map_or(libc::EAGAIN, |create| unsafe { create(thread, attributes, routine, argument) })
+}
+
+unsafe extern "C-unwind" fn start(argument: *mut c_void) -> *mut c_void {
+    watch_this_thread();
+    // SAFETY: `create` substitutes this function only for the standard library's routine, so `argument` is meant for
+    // that routine.
+    OF_STD.get().map_or(ptr::null_mut(), |routine| unsafe { routine(argument) })
+}
+
+/// The results of [`replace_import`]. Both end the iteration at the first object, which is the executable.
+const REPLACED: c_int = 1;
+const UNCHANGED: c_int = 2;
+
+unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: *mut c_void) -> c_int {
+    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. A slot holds the
+    // address of a function with the type of `create`, and is writable during the write.
+    unsafe {
+        let (base, headers) =
+            ((*info).dlpi_addr as usize, slice::from_raw_parts((*info).dlpi_phdr, (*info).dlpi_phnum.into()));
+        let segment = |kind| {
+            let header = headers.iter().find(|header| header.p_type == kind)?;
+            Some(base + header.p_vaddr as usize..base + (header.p_vaddr + header.p_memsz) as usize)
+        };
+        let size = libc::sysconf(libc::_SC_PAGESIZE).unsigned_abs() as usize;
+        // The loader has made the pages of the RELRO segment read-only, except for a partial page at its end.
+        let protected = segment(libc::PT_GNU_RELRO).map_or(0..0, |it| it.start / size * size..it.end / size * size);
+        let mut result = UNCHANGED;
+        for slot in segment(libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start)).unwrap_or_default() {
+            let protect = |rights| {
+                !protected.contains(&slot) || libc::mprotect((slot / size * size) as *mut c_void, size, rights) == 0
+            };
+            if protect(libc::PROT_READ | libc::PROT_WRITE) {
+                (slot as *mut Create).write_volatile(create);
+                protect(libc::PROT_READ);
+                result = REPLACED;
+            }
+        }
+        result
+    }
+}
+
+/// Returns the addresses of the import table slots in which the loader has stored the address of [`NAME`].
+///
+/// # Safety
+/// `dynamic` is the address of the dynamic section of a 64-bit executable that is loaded at `base`.
+unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
+    // SAFETY: the section is a list of tags and values that ends with the tag 0. The loader has used the same tables.
+    unsafe {
+        let entries = (0..).map(|at| (dynamic as *const [usize; 2]).add(at).read()).take_while(|[tag, _]| *tag != 0);
+        let value = |wanted| entries.clone().find(|[tag, _]| *tag == wanted).map(|[_, value]| value);
+        // The loader adds the base to these values, unless the section is read-only.
+        let address = |tag| value(tag).map(|value| if value < base { base + value } else { value });
+        let table = |start, bytes| {
+            Some(slice::from_raw_parts(address(start)? as *const [u64; 3], value(bytes)? / size_of::<[u64; 3]>()))
+        };
+        let (symbols, names) = (address(DT_SYMTAB)? as *const libc::Elf64_Sym, address(DT_STRTAB)? as *const c_char);
+        // Skip the relative relocations, which have no symbol. They come first and make up most of the table.
+        let of_data = table(DT_RELA, DT_RELASZ).and_then(|all| all.get(value(DT_RELACOUNT).unwrap_or(0)..));
+        let relocations = of_data.into_iter().chain(table(DT_JMPREL, DT_PLTRELSZ)).flatten();
+        let is_wanted = |[_, info, _]: &&[u64; 3]| {
+            IMPORTS.contains(&(info & 0xffff_ffff))
+                && CStr::from_ptr(names.add((*symbols.add((info >> 32) as usize)).st_name as usize)) == NAME
+        };
+        Some(relocations.filter(is_wanted).map(|[offset, ..]| base + *offset as usize).collect())
+    }
+}

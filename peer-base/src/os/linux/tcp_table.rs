@@ -1,0 +1,78 @@
+//! The TCP sockets of a network namespace, from `/proc/net/tcp`. The kernel takes milliseconds to list them.
+
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TcpState {
+    Established,
+    /// The other end is closed.
+    HungUp,
+    Listening,
+    Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TcpRow {
+    /// The local address. An IPv6 socket shows IPv4-mapped addresses for its IPv4 connections.
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+    pub state: TcpState,
+    /// The number of unread bytes. For a listening socket, the number of connections that it has not yet accepted.
+    pub queued: u64,
+    /// The socket's inode number, or 0 if no process has the socket open, for example before it is accepted.
+    pub inode: u64,
+}
+
+/// Reads the TCP table as seen by the process whose `/proc` directory is `process`. Returns no rows if it cannot be
+/// read.
+pub fn read(process: &Path) -> Vec<TcpRow> {
+    [true, false].map(|is_ipv4| of_family(process, is_ipv4)).concat()
+}
+
+/// Like [`read`], but only for IPv4 sockets or only for IPv6 sockets.
+pub fn of_family(process: &Path, is_ipv4: bool) -> Vec<TcpRow> {
+    let table = fs::read_to_string(process.join(if is_ipv4 { "net/tcp" } else { "net/tcp6" }));
+    table.unwrap_or_default().lines().filter_map(row).collect()
+}
+
+/// Parses a row such as `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
+fn row(line: &str) -> Option<TcpRow> {
+    let mut fields = line.split_ascii_whitespace().skip(1);
+    let (local, remote) = (fields.next()?, fields.next()?);
+    let state = match fields.next()? {
+        "01" => TcpState::Established,
+        "08" => TcpState::HungUp,
+        "0A" => TcpState::Listening,
+        _ => TcpState::Other,
+    };
+    let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
+    // Skip closed connections early, since a busy machine has thousands of them.
+    let inode = fields.nth(4)?.parse().ok().filter(|inode| *inode != 0 || state != TcpState::Other)?;
+    Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
+}
+
+/// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
+fn address(text: &str) -> Option<SocketAddr> {
+    let (ip, port) = text.split_once(':')?;
+    let word = |at: usize| u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16).ok().map(u32::to_ne_bytes);
+    let ip = match ip.len() {
+        8 => IpAddr::from(word(0)?),
+        _ => IpAddr::from(<[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].concat()).ok()?),
+    };
+    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
+}
+
+#[cfg(all(test, target_endian = "little"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_has_both_addresses_and_its_queue() {
+        let line = "1: 0000000000000000FFFF00000100007F:1B58 0200007F:D2F0 08 0:1A 0:0 0 0 0 47";
+        let [local, remote] = ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
+        assert_eq!(row(line), Some(TcpRow { local, remote, state: TcpState::HungUp, queued: 26, inode: 47 }));
+        assert_eq!(row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"), None);
+    }
+}

@@ -1,0 +1,91 @@
+//! Wakes one of the threads that share a connection, with epoll.
+
+use std::io;
+use std::mem::MaybeUninit;
+use std::net::TcpStream;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+
+use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::event::{EventfdFlags, eventfd};
+
+/// The data of every epoll event. Events need not be told apart, since each only means that there may be work.
+const EVENT: EventData = EventData::new_u64(0);
+/// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one thread.
+const ARRIVAL: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
+
+/// Wakes one waiting thread on request, either immediately or when a connection has input.
+pub struct Wakeups {
+    epoll: OwnedFd,
+    connection: OwnedFd,
+    /// An eventfd. Each write to it wakes one thread.
+    counter: OwnedFd,
+}
+
+impl Wakeups {
+    /// Creates an instance whose first wait returns immediately. `copy` duplicates each descriptor that the instance
+    /// keeps, and so chooses its number.
+    pub fn new(connection: BorrowedFd<'_>, copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
+        let (epoll, connection) = (copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?, copy(connection)?);
+        let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
+        epoll::add(&epoll, &counter, EVENT, EventFlags::IN | EventFlags::ET)?;
+        epoll::add(&epoll, &connection, EVENT, EventFlags::ONESHOT)?;
+        Ok(Self { epoll, connection, counter })
+    }
+
+    /// Waits for a wake-up. It may return early.
+    pub fn wait(&self) {
+        // Fails if a signal interrupts it.
+        let _ = epoll::wait(&self.epoll, &mut [MaybeUninit::uninit()], None);
+    }
+
+    pub fn wake(&self) {
+        // The write cannot fail in practice, since the counter overflows only after 2^64 writes.
+        let _ = rustix::io::write(&self.counter, &1_u64.to_ne_bytes());
+    }
+
+    /// Wakes a thread once, when bytes arrive or the connection ends.
+    pub fn wake_on_input(&self) {
+        self.watch(EventFlags::IN);
+    }
+
+    /// Undoes [`wake_on_input`](Self::wake_on_input).
+    pub fn ignore_input(&self) {
+        self.watch(EventFlags::empty());
+    }
+
+    fn watch(&self, events: EventFlags) {
+        // Modifying a registered descriptor allocates nothing, so it cannot fail.
+        let _ = epoll::modify(&self.epoll, &self.connection, EVENT, events | EventFlags::ONESHOT);
+    }
+}
+
+/// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same stream.
+pub struct Arrivals(OwnedFd);
+
+impl Arrivals {
+    pub fn new(stream: &TcpStream) -> io::Result<Self> {
+        let epoll = epoll::create(CreateFlags::CLOEXEC)?;
+        epoll::add(&epoll, stream, EVENT, ARRIVAL)?;
+        Ok(Self(epoll))
+    }
+
+    /// Waits for input, and returns whether the end of the stream has also arrived. Fails if a signal interrupts the
+    /// wait.
+    pub fn wait(&self, _: &TcpStream) -> io::Result<bool> {
+        let mut events = [MaybeUninit::uninit()];
+        Ok(matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN))
+    }
+
+    /// Wakes a thread again if a read has left bytes or the end of the stream unconsumed.
+    pub fn repeat(&self, stream: &TcpStream) {
+        // It cannot fail for a registered descriptor.
+        let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
+    }
+}
+
+/// Immediately acknowledges the data that a TCP connection has received. Erlang holds back its next message until the
+/// acknowledgement arrives, and the kernel would delay it by 40 ms. The setting lasts for only one read.
+pub fn acknowledge(socket: &OwnedFd) {
+    // Fails if the connection has ended, which the next read reports.
+    let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
+}

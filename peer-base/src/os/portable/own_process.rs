@@ -1,0 +1,42 @@
+//! The exit and the terminal of this process.
+
+use std::ffi::{CStr, c_int, c_void};
+use std::path::PathBuf;
+
+use crate::os::unix::at_exit;
+use crate::util::mutex::Mutex;
+
+/// The environment variable that holds the path of the origin's terminal.
+const TERMINAL: &str = "PEER_TERMINAL";
+
+type ExitHandler = extern "C" fn(c_int, *mut c_void);
+
+/// Registers `run` as an exit handler. POSIX does not pass the exit status to such a handler, so `run` always receives
+/// 0.
+pub fn at_exit_with(run: ExitHandler) {
+    static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
+    extern "C" fn run_latest() {
+        // Use `try_lock`, since the list may stay locked forever in a forked child.
+        if let Some(run) = HANDLERS.try_lock().and_then(|mut handlers| handlers.pop()) {
+            run(0, std::ptr::null_mut());
+        }
+    }
+    HANDLERS.lock().push(run);
+    at_exit(run_latest);
+}
+
+pub fn allow_debugger() -> &'static str {
+    if cfg!(target_os = "macos") { "lldb" } else { "gdb" }
+}
+
+pub fn terminal_variable() -> Option<Vec<u8>> {
+    let mut name = [0_u8; 256];
+    // SAFETY: `ttyname_r` writes at most `name.len()` bytes.
+    let is_terminal = unsafe { libc::ttyname_r(libc::STDIN_FILENO, name.as_mut_ptr().cast(), name.len()) } == 0;
+    let name = CStr::from_bytes_until_nul(&name).ok().filter(|_| is_terminal)?;
+    Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
+}
+
+pub fn input_of_origin(_: u32) -> PathBuf {
+    std::env::var_os(TERMINAL).unwrap_or_default().into()
+}

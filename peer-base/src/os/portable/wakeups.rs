@@ -1,0 +1,54 @@
+//! Wakes the threads that share a connection. Without epoll, some threads wake up although there is no work for them.
+
+use std::io;
+use std::net::TcpStream;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::sync::{Condvar, PoisonError};
+
+use rustix::event::{PollFd, PollFlags, poll};
+
+use crate::util::mutex::Mutex;
+
+pub struct Wakeups {
+    is_due: Mutex<bool>,
+    changed: Condvar,
+}
+
+impl Wakeups {
+    pub fn new(_: BorrowedFd<'_>, _: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
+        Ok(Self { is_due: Mutex::new(true), changed: Condvar::new() })
+    }
+
+    pub fn wait(&self) {
+        *self.changed.wait_while(self.is_due.lock(), |is_due| !*is_due).unwrap_or_else(PoisonError::into_inner) = false;
+    }
+
+    pub fn wake(&self) {
+        *self.is_due.lock() = true;
+        self.changed.notify_one();
+    }
+
+    /// Wakes a thread immediately. The thread then blocks in its read until bytes arrive.
+    pub fn wake_on_input(&self) {
+        self.wake();
+    }
+
+    pub fn ignore_input(&self) {}
+}
+
+pub struct Arrivals;
+
+impl Arrivals {
+    pub fn new(_: &TcpStream) -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub fn wait(&self, stream: &TcpStream) -> io::Result<bool> {
+        let mut polls = [PollFd::new(stream, PollFlags::IN)];
+        poll(&mut polls, None)?;
+        Ok(polls[0].revents() != PollFlags::IN)
+    }
+
+    /// Does nothing: `poll` is level-triggered, so it reports unread input again anyway.
+    pub fn repeat(&self, _: &TcpStream) {}
+}

@@ -1,0 +1,143 @@
+//! Reads the process table of macOS through libproc and sysctl(3). Both deny access to the processes of other users.
+
+use std::ffi::{OsString, c_int};
+use std::io;
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+use std::ptr::null_mut;
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime};
+
+/// `PROC_FLAG_TRACED` and `PROC_FLAG_INEXIT` of `sys/proc_info.h`.
+const TRACED: u32 = 2;
+const EXITING: u32 = 4;
+/// Makes `proc_pidinfo` find zombies, too.
+const WITH_ZOMBIES: u64 = 1;
+/// The capacity of the buffer for listing pids. It exceeds the number of possible pids.
+const PIDS: usize = 100_000;
+
+/// A process, as the kernel showed it a moment ago.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Seen {
+    pub pid: u32,
+    pub parent: u32,
+    pub group: u32,
+    /// The session id, or 0 once the process has exited.
+    pub session: u32,
+    state: u32,
+    /// The start time, in microseconds since 1970. Together with the pid, it identifies the process.
+    pub started: u64,
+}
+
+impl Seen {
+    pub fn read(pid: u32) -> Option<Self> {
+        let info = info(pid).ok()?;
+        // SAFETY: `getsid` accepts any pid.
+        let session = u32::try_from(unsafe { libc::getsid(pid.cast_signed()) }).unwrap_or_default();
+        let started = info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec;
+        Some(Self { pid, parent: info.pbi_ppid, group: info.pbi_pgid, session, state: info.pbi_status, started })
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.state == libc::SZOMB
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.state == libc::SSTOP
+    }
+
+    pub fn stands_still(&self) -> bool {
+        self.is_stopped() || self.has_ended()
+    }
+}
+
+fn info(pid: u32) -> io::Result<libc::proc_bsdinfo> {
+    let size = size_of::<libc::proc_bsdinfo>() as c_int;
+    // SAFETY: zeroes are valid for the struct, and the kernel writes at most `size` bytes.
+    unsafe {
+        let mut info: libc::proc_bsdinfo = std::mem::zeroed();
+        let read =
+            libc::proc_pidinfo(pid.cast_signed(), libc::PROC_PIDTBSDINFO, WITH_ZOMBIES, (&raw mut info).cast(), size);
+        if read == size { Ok(info) } else { Err(io::Error::last_os_error()) }
+    }
+}
+
+pub fn is_exiting(pid: u32) -> bool {
+    info(pid).map_or_else(|error| error.raw_os_error() == Some(libc::ESRCH), |info| info.pbi_flags & EXITING != 0)
+}
+
+pub fn all() -> impl Iterator<Item = u32> {
+    let mut pids = vec![0_u32; PIDS];
+    // SAFETY: the call takes the size of the buffer in bytes. It returns the number of pids.
+    let count = unsafe { libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int) };
+    // The kernel lists the newest process first, and includes itself with pid 0.
+    pids.into_iter().take(usize::try_from(count).unwrap_or_default()).rev().filter(|pid| *pid != 0)
+}
+
+pub fn start_time(pid: u32) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(info(pid).map_or(0, |info| info.pbi_start_tvsec))
+}
+
+pub fn is_debugged() -> bool {
+    info(std::process::id()).is_ok_and(|info| info.pbi_flags & TRACED != 0)
+}
+
+pub fn name(pid: u32) -> String {
+    executable(pid).file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
+    arguments_and_environment(pid).unwrap_or_default().0
+}
+
+/// Returns the environment of a process. It is empty for a program that System Integrity Protection restricts.
+pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
+    // The `sysctl` also fails during an `exec`. Return `None` then, and an empty environment only if the process is
+    // exiting.
+    arguments_and_environment(pid).map(|(_, environment)| environment).or_else(|| is_exiting(pid).then(Vec::new))
+}
+
+type Strings = Vec<Vec<u8>>;
+
+/// `KERN_PROCARGS2` returns the number of arguments, the path of the executable, zeroes, and then C strings.
+fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
+    let mut name = [libc::CTL_KERN, libc::KERN_PROCARGS2, pid.cast_signed()];
+    // SAFETY: `sysconf` accepts any name. The size is `ARG_MAX` because `sysctl` would reject a larger buffer.
+    let mut size = usize::try_from(unsafe { libc::sysconf(libc::_SC_ARG_MAX) }).ok()?;
+    let mut buffer = vec![0_u8; size];
+    // SAFETY: the kernel writes at most `size` bytes, and sets `size` to their number.
+    if unsafe { libc::sysctl(name.as_mut_ptr(), 3, buffer.as_mut_ptr().cast(), &raw mut size, null_mut(), 0) } != 0 {
+        return None;
+    }
+    let (count, rest) = buffer.get(..size)?.split_first_chunk()?;
+    let mut strings = rest.split(|byte| *byte == 0).skip(1).skip_while(|text| text.is_empty()).map(<[u8]>::to_vec);
+    Some((strings.by_ref().take(u32::from_ne_bytes(*count) as usize).collect(), strings.collect()))
+}
+
+pub fn executable(pid: u32) -> PathBuf {
+    let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
+    // SAFETY: the call takes the size of the buffer. It returns the length of the path, or 0.
+    let length = unsafe { libc::proc_pidpath(pid.cast_signed(), path.as_mut_ptr().cast(), path.len() as u32) };
+    path.truncate(usize::try_from(length).unwrap_or_default());
+    OsString::from_vec(path).into()
+}
+
+/// Returns `None`: the only call that reads the umask also changes it for all threads.
+pub fn own_umask() -> Option<u32> {
+    None
+}
+
+pub fn changed_signals() -> Option<u64> {
+    None
+}
+
+/// Returns the path of this executable. After a rebuild, the path leads to a different file, which a node's build id
+/// then reveals.
+pub fn own_executable() -> &'static Path {
+    static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
+        // The kernel has no path for a deleted file.
+        let path = Some(executable(std::process::id())).filter(|path| !path.as_os_str().is_empty());
+        path.or_else(|| std::env::current_exe().ok()).unwrap_or_default()
+    });
+    &OWN
+}

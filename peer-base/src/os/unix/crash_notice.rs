@@ -1,0 +1,136 @@
+//! The notice that a crashing node writes to its console. It tells the origin where to find the crashing thread's
+//! stack.
+//!
+//! The node then waits until the origin has inspected it. The crashing thread may hold the lock on the control
+//! connection, so the notice is sent as a console line, which the origin does not display.
+
+use std::borrow::Cow;
+use std::fmt::Write;
+use std::ops::Range;
+
+/// The prefix of a notice line. It starts with a control character that programs do not normally print.
+const MARK: &str = "\x1epeer looks at ";
+/// An upper bound on the length of a notice line. Each of its four numbers has at most 16 hex digits.
+const LONGEST: usize = 96;
+
+/// The program counter, the stack pointer, the frame pointer, and the link register if the processor has one.
+pub type FrameRegisters = [u64; 4];
+
+/// The registers of a crashing thread. After sending this notice, the node waits for `ToPeer::Seen`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CrashNotice {
+    pub registers: FrameRegisters,
+}
+
+/// A fixed-size text buffer, since a signal handler must not allocate.
+pub struct Line {
+    bytes: [u8; LONGEST],
+    length: usize,
+}
+
+impl Line {
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+impl Write for Line {
+    fn write_str(&mut self, text: &str) -> std::fmt::Result {
+        let end = self.length + text.len();
+        self.bytes.get_mut(self.length..end).ok_or(std::fmt::Error)?.copy_from_slice(text.as_bytes());
+        self.length = end;
+        Ok(())
+    }
+}
+
+impl CrashNotice {
+    pub fn line(&self) -> Line {
+        let ([pc, sp, frame, link], mut line) = (self.registers, Line { bytes: [0; LONGEST], length: 0 });
+        // This cannot fail, since the buffer is large enough for any notice.
+        let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
+        line
+    }
+
+    /// Finds a notice in a node's output. Returns its byte range and the parsed notice.
+    pub fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
+        // A fast check, since all console output passes through here. Without optimization, `contains` is much faster
+        // than the search below.
+        if !printed.contains(&MARK.as_bytes()[0]) {
+            return None;
+        }
+        let start = printed.windows(MARK.len()).position(|part| part == MARK.as_bytes())?;
+        let end = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
+        let numbers = std::str::from_utf8(&printed[start + MARK.len()..end]).ok()?;
+        let mut numbers = numbers.split(' ').map(|number| u64::from_str_radix(number, 16).ok());
+        let mut next = || numbers.next().flatten();
+        // Servers of earlier releases omit the link register.
+        Some((start..end + 1, Self { registers: [next()?, next()?, next()?, next().unwrap_or_default()] }))
+    }
+}
+
+/// Joins a notice that two reads of the console have split.
+#[derive(Default)]
+pub struct NoticeJoiner {
+    held: Vec<u8>,
+}
+
+impl NoticeJoiner {
+    /// Returns the output that can be passed on. Holds back trailing bytes that may be the beginning of a notice.
+    pub fn push<'a>(&mut self, printed: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.held.is_empty() && unfinished_notice(printed).is_none() {
+            return printed.into();
+        }
+        let mut joined = [&self.held, printed].concat();
+        self.held = joined.split_off(unfinished_notice(&joined).unwrap_or(joined.len()));
+        joined.into()
+    }
+
+    /// Returns the bytes that are held back. Once the console has closed, they count as ordinary output.
+    pub fn rest(&self) -> &[u8] {
+        &self.held
+    }
+}
+
+/// Returns the offset of a possible incomplete notice at the end of `printed`.
+fn unfinished_notice(printed: &[u8]) -> Option<usize> {
+    let (mark, from) = (MARK.as_bytes(), printed.len().saturating_sub(LONGEST));
+    let start = from + printed[from..].iter().rposition(|byte| *byte == mark[0])?;
+    let end = &printed[start..];
+    (mark.starts_with(end) || end.starts_with(mark) && !end.contains(&b'\n')).then_some(start)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notice_is_joined_wherever_it_is_split() {
+        let notice = CrashNotice { registers: [u64::MAX; 4] };
+        let printed = [b"\x1elistening\x1e", notice.line().bytes(), b"bye\x1epeer"].concat();
+        for size in 1..=printed.len() {
+            let mut joiner = NoticeJoiner::default();
+            let pieces: Vec<_> = printed.chunks(size).map(|piece| joiner.push(piece)).collect();
+            let found: Vec<_> = pieces.iter().filter_map(|piece| Some(CrashNotice::find(piece)?.1)).collect();
+            assert_eq!(found, [notice], "pieces of {size}");
+            assert_eq!([&pieces.concat(), joiner.rest()].concat(), printed, "pieces of {size}");
+        }
+    }
+
+    #[test]
+    fn other_output_is_not_held_back() {
+        let endless = format!("{MARK}{}", "1".repeat(LONGEST));
+        for printed in ["prompt: ", "\x1e{\"record\": 1}", "\x1epeer looks at x\n", &endless] {
+            assert_eq!(NoticeJoiner::default().push(printed.as_bytes()), printed.as_bytes());
+        }
+    }
+
+    #[test]
+    fn a_notice_is_found_between_other_output() {
+        let notice = CrashNotice { registers: [u64::MAX; 4] };
+        let printed = [b"\x1elistening\n", notice.line().bytes(), b"bye"].concat();
+        assert_eq!(CrashNotice::find(&printed), Some((11..printed.len() - 3, notice)));
+        assert_eq!(CrashNotice::find(b"\x1epeer looks at 1 2 3\n").unwrap().1.registers, [1, 2, 3, 0]);
+        let others = [&b"\x1e"[..], b"\x1epeer looks at x\n", b"peer looks at 1 2 3\n", &printed[..30]];
+        assert!(others.iter().all(|other| CrashNotice::find(other).is_none()));
+    }
+}

@@ -1,0 +1,28 @@
+//! Pipes and sockets that do not block.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+use rustix::net::SendFlags;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// The flag that makes a send to a closed socket fail without raising SIGPIPE. rustix lacks this flag on macOS.
+pub const SEND_QUIETLY: SendFlags = SendFlags::from_bits_retain(libc::MSG_NOSIGNAL.cast_unsigned());
+
+/// Registers a descriptor with the I/O thread, which must be the current runtime.
+pub fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
+    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement")]
+    AsyncFd::with_interest(fd, interest)
+}
+
+/// Makes a TCP socket writable only when the kernel has sent everything. Returns false for any other descriptor.
+pub fn be_writable_when_sent(socket: &OwnedFd) -> bool {
+    /// The socket option from `netinet/tcp.h`. libc and socket2 do not define it on macOS.
+    const TCP_NOTSENT_LOWAT: i32 = if cfg!(target_os = "macos") { 0x201 } else { 25 };
+    let bytes = 1_i32;
+    // SAFETY: the option takes an integer of 4 bytes.
+    unsafe {
+        libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, TCP_NOTSENT_LOWAT, (&raw const bytes).cast(), 4) == 0
+    }
+}

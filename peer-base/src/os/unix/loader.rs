@@ -1,0 +1,50 @@
+//! In a container, and on a host that lacks its libraries, this executable runs from a *portable copy*: a folder that also
+//! has its loader and its libraries.
+//!
+//! The loader finds these libraries through `LD_LIBRARY_PATH`. The host's own programs must not see this setting. So
+//! each process of this executable removes the setting at startup, and passes it on only to other processes of this
+//! executable.
+
+use std::ffi::OsString;
+use std::sync::OnceLock;
+
+use crate::os::{self, Start};
+
+/// The suffix of a portable copy's path. In a container, this is the whole path.
+pub const PORTABLE: &str = "/peer-portable";
+/// The file name of this executable in a portable copy.
+pub const EXECUTABLE: &str = "node";
+/// The name of the loader in a portable copy.
+pub const LOADER: &str = "ld.so";
+/// The environment variable that lists library directories. The portable copy is its first entry.
+pub const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
+
+static FOLDER: OnceLock<String> = OnceLock::new();
+
+/// Builds a value for `LD_LIBRARY_PATH` by prepending `folder` to the `previous` value.
+pub fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
+    let mut path = OsString::from(folder);
+    if let Some(previous) = previous.filter(|previous| !previous.is_empty()) {
+        path.extend([":".into(), previous]);
+    }
+    path
+}
+
+/// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this process and its
+/// children.
+pub fn hide_variable(start: &Start) {
+    let Ok(path) = std::env::var(LIBRARY_PATH) else { return };
+    let (folder, previous) = path.split_once(':').unwrap_or((&path, ""));
+    if folder.ends_with(PORTABLE) {
+        match previous {
+            "" => os::remove_variable(start, LIBRARY_PATH),
+            previous => os::set_variable(start, LIBRARY_PATH.as_ref(), previous.as_ref()),
+        }
+        let _ = FOLDER.set(folder.to_owned()); // Runs once, before main.
+    }
+}
+
+/// Returns the name and value of the environment variable that a new process of this executable needs to start, if any.
+pub fn variable() -> Option<(&'static str, &'static str)> {
+    Some((LIBRARY_PATH, FOLDER.get()?))
+}

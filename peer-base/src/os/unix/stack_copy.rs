@@ -1,0 +1,73 @@
+//! Copies of thread stacks, as plain data. A node sends them to an origin that cannot trace it.
+
+use serde::{Deserialize, Serialize};
+
+use super::crash_notice::FrameRegisters;
+
+/// The registers that an unwinder needs.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Registers {
+    pub pc: u64,
+    pub sp: u64,
+    /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`, `sp`, `fp` on
+    /// aarch64.
+    pub unwind: [u64; 3],
+    /// The address of the futex on which the thread is blocked, if any.
+    pub futex: Option<u64>,
+}
+
+impl Registers {
+    /// The inverse of [`at_crash`](Self::at_crash).
+    pub fn frame(&self) -> FrameRegisters {
+        [self.pc, self.sp, self.unwind[2], if cfg!(target_arch = "aarch64") { self.unwind[0] } else { 0 }]
+    }
+
+    /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
+    pub fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
+        Self { pc, sp, unwind: [if cfg!(target_arch = "aarch64") { link } else { pc }, sp, frame], futex: None }
+    }
+}
+
+/// The stacks that a process has copied of its own threads, and what is needed to unwind them.
+#[derive(Serialize, Deserialize)]
+pub struct ProcessCopy {
+    pub threads: Vec<ThreadSample>,
+    /// The text of `/proc/self/maps`.
+    pub maps: String,
+    /// The path of the executable, as it appears in `maps`.
+    pub executable: String,
+    /// The text of `/proc/self/status`.
+    pub status: String,
+}
+
+/// The registers and the stack memory of one thread at one moment.
+#[derive(Serialize, Deserialize)]
+pub struct ThreadSample {
+    /// The thread id, if a tracer took this sample.
+    #[serde(skip)]
+    pub tid: Option<u32>,
+    pub registers: Registers,
+    /// The address of the first byte of `stack`: the stack pointer, or the first readable address above it.
+    pub start: u64,
+    pub stack: Vec<u8>,
+}
+
+impl ThreadSample {
+    /// Removes the copied bytes that lie beyond the end of the stack's mapping in `maps`.
+    pub fn trim(&mut self, maps: &str) {
+        if let Some(end) = end_of_stack(maps, self.start) {
+            self.stack.truncate(usize::try_from(end - self.start).unwrap_or(usize::MAX));
+        }
+    }
+}
+
+/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. After a stack overflow,
+/// the address is in the guard mapping below the stack.
+pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
+    let number = |text| u64::from_str_radix(text, 16).ok();
+    let mappings = maps.lines().filter_map(|line| {
+        let (range, rest) = line.split_once(' ')?;
+        Some((number(range.split_once('-')?.1)?, rest.starts_with('r')))
+    });
+    mappings.skip_while(|(end, _)| *end <= address).find(|(_, is_readable)| *is_readable).map(|(end, _)| end)
+}

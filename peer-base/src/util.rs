@@ -1,0 +1,11 @@
+//! Small tools that know nothing of peers: locks, threads, deadlines, text and settings.
+
+pub mod buffers;
+pub mod io_thread;
+pub mod mutex;
+pub mod name;
+pub mod sanitize;
+pub mod setting;
+pub mod threads;
+pub mod timeouts;
+pub mod truncate;

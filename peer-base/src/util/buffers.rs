@@ -1,0 +1,145 @@
+//! Reuses large byte buffers.
+//!
+//! Allocators return large blocks to the kernel, so a new buffer costs one page fault per page, which takes longer than
+//! transferring its bytes. This crate cannot tune the allocator, which belongs to the program under test. So this
+//! module keeps a few buffers itself, and frees them when large messages stop. Dropping a buffer instead of recycling
+//! it is only slower.
+
+use std::time::Duration;
+
+use super::mutex::Mutex;
+use super::threads;
+
+/// Smaller buffers are left to the allocator.
+pub const LARGE: usize = 64 << 10;
+/// The maximum total capacity of the pooled buffers, in bytes.
+const POOLED: usize = 64 << 20;
+/// A reused buffer may be at most this many times larger than needed, since a message may hold on to it for a long
+/// time.
+const OVERSIZE: usize = 32;
+/// The pool is freed after an interval of this length without use.
+const IDLE: Duration = Duration::from_millis(250);
+
+static POOL: Mutex<Pool> = Mutex::new(Pool::EMPTY);
+
+struct Pool {
+    /// Empty buffers, the smallest first.
+    buffers: Vec<Vec<u8>>,
+    was_used: bool,
+    /// Whether a thread runs [`free_when_idle`].
+    is_watched: bool,
+}
+
+impl Pool {
+    const EMPTY: Self = Self { buffers: Vec::new(), was_used: false, is_watched: false };
+
+    /// Removes the largest suitable buffer from the pool. Larger is better, since the message may keep growing.
+    fn take(&mut self, needed: usize) -> Option<Vec<u8>> {
+        let fitting = needed..=needed.saturating_mul(OVERSIZE);
+        let index = self.buffers.iter().rposition(|buffer| fitting.contains(&buffer.capacity()))?;
+        Some(self.buffers.remove(index))
+    }
+
+    fn add(&mut self, mut buffer: Vec<u8>) {
+        self.was_used = true;
+        if self.buffers.iter().map(Vec::capacity).sum::<usize>() + buffer.capacity() <= POOLED {
+            buffer.clear();
+            let index = self.buffers.partition_point(|other| other.capacity() <= buffer.capacity());
+            self.buffers.insert(index, buffer);
+        }
+    }
+}
+
+/// Makes room for `more` bytes, in a reused buffer if the result is large.
+pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
+    let needed = buffer.len() + more;
+    if needed <= buffer.capacity() || needed < LARGE {
+        return;
+    }
+    let Some(mut larger) = POOL.lock().take(needed) else {
+        // Add a margin, so that the buffer can later be reused for the same payload with a longer header.
+        return buffer.reserve(more + LARGE);
+    };
+    larger.extend_from_slice(buffer);
+    recycle(std::mem::replace(buffer, larger));
+}
+
+pub fn extend(buffer: &mut Vec<u8>, bytes: &[u8]) {
+    reserve(buffer, bytes.len());
+    buffer.extend_from_slice(bytes);
+}
+
+/// Extends `buffer` with zeros to `length` bytes. This avoids `Vec::resize`, which writes one byte at a time in
+/// unoptimized builds.
+pub fn grow(buffer: &mut Vec<u8>, length: usize) {
+    const ZEROS: &[u8] = &[0; 4096];
+    reserve(buffer, length.saturating_sub(buffer.len()));
+    while buffer.len() < length {
+        buffer.extend_from_slice(&ZEROS[..ZEROS.len().min(length - buffer.len())]);
+    }
+}
+
+pub fn copy(bytes: &[u8]) -> Vec<u8> {
+    if bytes.len() < LARGE {
+        return bytes.to_vec();
+    }
+    let mut buffer = Vec::new();
+    extend(&mut buffer, bytes);
+    buffer
+}
+
+/// Empties a long-lived buffer, and recycles its allocation if that is large.
+pub fn clear(buffer: &mut Vec<u8>) {
+    if buffer.capacity() > LARGE {
+        recycle(std::mem::take(buffer));
+    }
+    buffer.clear();
+}
+
+/// Drops a buffer, or keeps it for reuse if it is large.
+pub fn recycle(buffer: Vec<u8>) {
+    if buffer.capacity() <= LARGE {
+        return;
+    }
+    let mut pool = POOL.lock();
+    pool.is_watched = pool.is_watched || threads::spawn("peer-buffers", free_when_idle).is_ok();
+    if pool.is_watched {
+        pool.add(buffer);
+    }
+}
+
+fn free_when_idle() {
+    loop {
+        let mut pool = POOL.lock();
+        if !std::mem::take(&mut pool.was_used) {
+            *pool = Pool::EMPTY;
+            return;
+        }
+        drop(pool);
+        // A spurious wake-up is harmless: it only frees the buffers sooner.
+        std::thread::park_timeout(IDLE);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_buffer_is_reused_empty_and_only_where_it_fits() {
+        let (mut pool, buffer) = (Pool::EMPTY, vec![7; 4 << 20]);
+        let address = buffer.as_ptr();
+        pool.add(buffer);
+        assert_eq!(pool.take(5 << 20), None);
+        assert_eq!(pool.take(LARGE), None);
+        let reused = pool.take(1 << 20).unwrap();
+        assert_eq!((reused.as_ptr(), reused.len()), (address, 0));
+    }
+
+    #[test]
+    fn the_pool_is_bounded() {
+        let mut pool = Pool::EMPTY;
+        (0..9).for_each(|_| pool.add(Vec::with_capacity(POOLED / 4)));
+        assert_eq!(pool.buffers.len(), 4);
+    }
+}

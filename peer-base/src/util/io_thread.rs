@@ -1,0 +1,114 @@
+//! The I/O thread runs the I/O and the timers of all peers of this process.
+//!
+//! Because of this thread, a caller that blocks its own runtime does not block any peer, and no public function needs a
+//! runtime. The thread starts on first use.
+
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::sync::OnceLock;
+use std::task::{Context, Poll};
+
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+
+use crate::util::threads;
+use crate::util::timeouts::{self, Deadline};
+
+pub const NAME: &str = "peer-control";
+
+pub fn handle() -> &'static Handle {
+    static PLANE: OnceLock<Handle> = OnceLock::new();
+    PLANE.get_or_init(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            // The runtime polls I/O and timers often, so that one busy peer does not delay the others.
+            .event_interval(7)
+            .build()
+            .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`"));
+        let handle = runtime.handle().clone();
+        threads::spawn(NAME, move || runtime.block_on(timeouts::keep_clock()))
+            .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`"));
+        handle
+    })
+}
+
+/// Runs `task` on the I/O thread. The task is boxed, so that tokio's large task code is not compiled once per future
+/// type.
+pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    let task: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(task);
+    handle().spawn(task)
+}
+
+/// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result is `None` if the
+/// task did not finish.
+pub fn run<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> impl Future<Output = Option<T>> {
+    let (done, result) = oneshot::channel();
+    spawn(async move {
+        // Fails if the caller has dropped the future.
+        let _ = done.send(task.await);
+    });
+    async move { result.await.ok() }
+}
+
+/// Waits until all input that has arrived so far has been read. Call it on the I/O thread.
+pub async fn arrived() {
+    // The first yield wakes the reading tasks, and the second one lets them read.
+    tokio::task::yield_now().await;
+    tokio::task::yield_now().await;
+}
+
+/// Completes when `flag` is true or its sender is dropped. Callers share this function, so that `wait_for` is not
+/// compiled once per closure.
+pub async fn is_set(flag: &mut watch::Receiver<bool>) {
+    // Fails if the sender is gone.
+    let _ = flag.wait_for(|flag| *flag).await;
+}
+
+/// Futures that run concurrently.
+pub type Pending<T> = Vec<Pin<Box<dyn Future<Output = T> + Send>>>;
+
+/// Waits until one of `pending` completes, and removes it. Returns `None` if `pending` is empty.
+pub async fn next<T>(pending: &mut Pending<T>) -> Option<T> {
+    std::future::poll_fn(|cx| {
+        for (index, future) in pending.iter_mut().enumerate() {
+            if let Poll::Ready(value) = future.as_mut().poll(cx) {
+                drop(pending.swap_remove(index));
+                return Poll::Ready(Some(value));
+            }
+        }
+        if pending.is_empty() { Poll::Ready(None) } else { Poll::Pending }
+    })
+    .await
+}
+
+/// Waits for `future` until `deadline`, on any executor.
+pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Output> {
+    let mut passed = pin!(deadline.passed());
+    let mut future = pin!(future);
+    let ended = std::future::poll_fn(|cx: &mut Context<'_>| {
+        if let Poll::Ready(value) = future.as_mut().poll(cx) {
+            return Poll::Ready(Some(value));
+        }
+        if deadline.instant().is_none() {
+            return Poll::Pending;
+        }
+        let _timer = handle().enter();
+        passed.as_mut().poll(cx).map(|()| None)
+    });
+    if let Some(value) = ended.await {
+        return Some(value);
+    }
+    // Data that has arrived before the deadline still counts, so the I/O thread reads it first.
+    run(arrived()).await;
+    std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
+        Poll::Ready(value) => Poll::Ready(Some(value)),
+        Poll::Pending => Poll::Ready(None),
+    })
+    .await
+}
+
+/// Sleeps for `time`, on any executor. Use it for schedules and pacing, never as a substitute for waiting for an event.
+pub async fn sleep(time: std::time::Duration) {
+    within(Deadline::after(time), std::future::pending::<()>()).await;
+}

@@ -1,0 +1,223 @@
+//! Names of nodes: creates them, checks them, and holds them while they are in use.
+
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, MutexGuard, OnceLock};
+
+use crate::util::mutex::Mutex;
+use crate::util::truncate;
+
+/// The longest name that the option `name` accepts, in bytes.
+pub const LONGEST: usize = 255;
+/// The longest name that `ct_peer!` makes, in bytes.
+const LONGEST_DERIVED: usize = 64;
+/// The bytes of a derived name that are reserved for its unique suffix: a counter below 100,000 and a process id, each
+/// after a hyphen.
+const UNIQUE: usize = "-99999-4194304".len();
+
+/// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the names with this
+/// prefix, and `ospid` is the id of this process. The default prefix is `peer`.
+///
+/// Mirrors OTP's `random_name/0` and `random_name/1`.
+///
+/// ```
+/// let name = peer::random_name("store");
+/// assert!(name.starts_with("store-") && name.ends_with(&format!("-{}", std::process::id())));
+/// assert!(peer::random_name(None).starts_with("peer-"));
+/// ```
+pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
+    numbered(prefix.into().unwrap_or("peer"))
+}
+
+/// Returns the name of a program, without the hash that Cargo appends to the names of test executables.
+pub fn of_program(path: &Path) -> String {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    let is_hash = |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    match name.rsplit_once('-') {
+        Some((name, hash)) if is_hash(hash) => name.to_owned(),
+        _ => name.into_owned(),
+    }
+}
+
+/// Appends a counter and the process id to `prefix`. The counter is the number of names that this process has made with
+/// this prefix.
+fn numbered(prefix: &str) -> String {
+    static NUMBERS: LazyLock<Mutex<HashMap<String, u64>>> = LazyLock::new(Mutex::default);
+    let mut numbers = NUMBERS.lock();
+    let number = numbers.entry(prefix.to_owned()).or_default();
+    *number += 1;
+    format!("{prefix}-{number}-{}", std::process::id())
+}
+
+/// Derives a peer name from a function as Common Test does: module, function, counter and process id. `path` is the
+/// function's path as the compiler reports it.
+pub fn from_function(path: &str) -> String {
+    // The macro defines a nested function named `here` and passes its path, so strip that last segment.
+    let parts: Vec<String> = path
+        .strip_suffix("::here")
+        .unwrap_or(path)
+        .split("::")
+        .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
+        .map(|part| part.chars().filter(|c| is_of_word(*c)).collect())
+        .collect();
+    numbered(truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE))
+}
+
+/// Whether this character is kept in a name that is derived from a function. Letters of all scripts are kept.
+pub(crate) fn is_of_word(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '-')
+}
+
+/// A file name for the path of a test, such as `suite-quick-boots` for `suite::quick::boots`. Has at most `longest` bytes.
+pub fn for_file(path: &str, longest: usize) -> String {
+    let name: String = path.replace("::", "-").chars().filter(|c| is_of_word(*c)).collect();
+    truncate::start(&name, longest).to_owned()
+}
+
+/// Checks a value of the option `name`, and returns the reason if it is invalid.
+pub fn problem(name: &str) -> Option<&'static str> {
+    if name.is_empty() {
+        Some("it is empty")
+    } else if name.len() > LONGEST {
+        Some("it is longer than 255 bytes")
+    } else if name.contains('@') {
+        Some("it contains `@`; set the part after it with the option `host`")
+    } else if name.contains(char::is_whitespace) {
+        Some("it contains white space")
+    } else if name.contains(char::is_control) {
+        Some("it contains a control character")
+    } else {
+        None
+    }
+}
+
+/// The name of this machine, with its domain if it has one.
+pub fn full_host() -> String {
+    // Use `uname` instead of reading a file, which would need a free descriptor.
+    let kernel = rustix::system::uname();
+    let name = kernel.nodename().to_string_lossy();
+    if name.is_empty() { "localhost".to_owned() } else { name.into_owned() }
+}
+
+pub fn short_host() -> String {
+    let host = full_host();
+    host.split('.').next().filter(|label| !label.is_empty()).unwrap_or("localhost").to_owned()
+}
+
+/// The full name that an origin gave this process.
+static GIVEN: OnceLock<String> = OnceLock::new();
+
+pub fn give(name: &str) {
+    // A process becomes a node once.
+    let _ = GIVEN.set(name.to_owned());
+}
+
+/// Returns the full name of this process: its node name if it is a node, and otherwise `<package>-<ospid>@<host>`.
+pub fn own() -> String {
+    GIVEN.get().cloned().unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
+}
+
+/// The name part of [`own`].
+pub fn own_name() -> String {
+    let own = own();
+    own.split_once('@').map_or(own.clone(), |(name, _)| name.to_owned())
+}
+
+pub fn own_path() -> PathBuf {
+    let path = std::env::current_exe().unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
+    // The kernel appends " (deleted)" to the path once the executable has been replaced.
+    path.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path)
+}
+
+fn origin_name() -> String {
+    // Cargo sets `CARGO_PKG_NAME` for the programs that it runs. Other programs are named after their executable.
+    let package = std::env::var("CARGO_PKG_NAME").ok().or_else(|| {
+        let exe = std::env::current_exe().ok()?;
+        Some(exe.file_stem()?.to_string_lossy().into_owned())
+    });
+    let package = package.filter(|name| problem(name).is_none()).unwrap_or_else(|| "origin".to_owned());
+    format!("{package}-{}", std::process::id())
+}
+
+/// A peer's name, reserved against other threads of this process; the keeper reserves it against other processes.
+#[derive(Debug)]
+pub struct Reservation {
+    name: String,
+}
+
+fn reserved() -> MutexGuard<'static, HashSet<String>> {
+    static RESERVED: OnceLock<Mutex<HashSet<String>>> = OnceLock::new();
+    RESERVED.get_or_init(Mutex::default).lock()
+}
+
+impl Reservation {
+    pub fn take(name: &str) -> io::Result<Self> {
+        if !reserved().insert(name.to_owned()) {
+            return Err(io::ErrorKind::AddrInUse.into());
+        }
+        Ok(Self { name: name.to_owned() })
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        reserved().remove(&self.name);
+    }
+}
+
+/// Whether the error is a lack of free descriptors, in this process or in the system.
+pub fn is_short(error: &io::Error) -> bool {
+    let code = error.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
+    matches!(code, Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE))
+}
+
+/// Returns the name of the socket that reserves a node name, in at most 107 bytes. A long node name is shortened to a
+/// prefix plus its FNV-1a hash, which is the same in all builds.
+pub fn socket_name(name: &str) -> Vec<u8> {
+    let mut socket = b"peer-node/".to_vec();
+    if name.len() <= LONGEST_DERIVED {
+        socket.extend_from_slice(name.as_bytes());
+    } else {
+        let hash = name.bytes().fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128, |hash, byte| {
+            (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
+        });
+        socket.extend_from_slice(&name.as_bytes()[..LONGEST_DERIVED]);
+        socket.extend_from_slice(format!("{hash:032x}").as_bytes());
+    }
+    socket
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_follow_common_test() {
+        let name = from_function("my_suite::_::by_hand::{{closure}}::here");
+        assert!(name.starts_with("my_suite-by_hand-"), "{name}");
+        for (path, prefix) in [
+            ("suite::größe::here", "suite-größe-"),
+            ("suite::_::測試::{{closure}}::here", "suite-測試-"),
+            ("suite::a\u{1b}[b \u{202e}c::here", "suite-abc-"),
+        ] {
+            let name = from_function(path);
+            assert!(name.starts_with(prefix) && problem(&name).is_none(), "{name}");
+        }
+        let long = from_function(&format!("suite::x{}::here", "測".repeat(64)));
+        assert!(long.len() <= 64 && long.ends_with(&format!("-{}", std::process::id())), "{long}");
+    }
+
+    #[test]
+    fn a_name_is_held_once_and_can_be_taken_again() {
+        for name in [random_name("held"), "x".repeat(255)] {
+            let reserved = Reservation::take(&name).unwrap();
+            assert_eq!(Reservation::take(&name).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            drop(reserved);
+            Reservation::take(&name).unwrap();
+
+            let socket = socket_name(&name);
+            assert!(socket.len() <= 107);
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The one parser for the values of environment variables and flags.
+//!
+//! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A parser's error
+//! describes the valid values, and [`variable`] adds the variable's name.
+
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// The variables that are either on or off.
+const SWITCHES: &[&str] = &[
+    "PEER_BOOT_DEBUG",
+    "PEER_DUMP_CORES",
+    "PEER_FAIL_ON_SKIP",
+    "PEER_KEEP_DIRS",
+    "PEER_NET_FILTER",
+    "PEER_OTP",
+    "PEER_TRACE",
+];
+
+/// The trimmed value of a variable, unless it is unset or empty.
+pub fn text(name: &str) -> Option<String> {
+    Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned()).filter(|text| !text.is_empty())
+}
+
+/// Parses a variable. The error is a sentence that names the variable.
+pub fn variable<T>(name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, String> {
+    let Some(text) = text(name) else { return Ok(None) };
+    parse(&text).map(Some).map_err(|valid| format!("{name} is `{text}`; set it to {valid}, or unset it"))
+}
+
+/// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports misspelled values of
+/// this crate's own switches.
+pub fn is_on(name: &str) -> bool {
+    text(name).is_some_and(|text| !is_off(&text))
+}
+
+pub fn is_off(text: &str) -> bool {
+    switch(text) == Ok(false)
+}
+
+/// Returns an error message for each variable in [`SWITCHES`] whose value means neither on nor off.
+pub fn invalid_switches() -> impl Iterator<Item = String> {
+    SWITCHES.iter().filter_map(|name| variable(name, switch).err())
+}
+
+pub fn switch(text: &str) -> Result<bool, String> {
+    match &*text.trim().to_lowercase() {
+        "1" | "true" | "yes" | "on" => Ok(true),
+        "0" | "false" | "no" | "off" => Ok(false),
+        _ => Err("1, true, yes or on, or to 0, false, no or off".to_owned()),
+    }
+}
+
+pub fn number<N: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<N>) -> Result<N, String> {
+    let number = text.trim().parse().ok().filter(|number| range.contains(number));
+    number.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()))
+}
+
+pub fn factor(text: &str) -> Result<f64, String> {
+    let factor = text.trim().parse().ok().filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
+    factor.ok_or_else(|| "a number above 0, such as 4 or 1.5".to_owned())
+}
+
+pub fn one_of<T: Copy>(text: &str, choices: &[(&str, T)]) -> Result<T, String> {
+    let chosen = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
+    chosen.map(|(_, value)| *value).ok_or_else(|| choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("|"))
+}
+
+/// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros accept the same
+/// values.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    if is_off(text) {
+        return Ok(Duration::MAX);
+    }
+    let duration = match text.trim().parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        // Convert to lower case first, since humantime reads an upper-case `M` as months.
+        Err(_) => humantime::parse_duration(&text.to_lowercase()).ok(),
+    };
+    duration.filter(|duration| !duration.is_zero()).ok_or_else(|| "a time such as 90s, 1m30s or off".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_people_type_them() {
+        assert!(["0", "False", " NO ", "off"].iter().all(|text| switch(text) == Ok(false)));
+        assert!(["1", "TRUE", "yes\r", "On"].iter().all(|text| switch(text) == Ok(true)));
+        assert_eq!([" 1.5", "2.0", "4"].map(factor), [Ok(1.5), Ok(2.0), Ok(4.0)]);
+        assert_eq!(one_of(" JSON", &[("terse", 1), ("json", 2)]), Ok(2));
+        for text in ["90", "90 s", "1m30s", "1M 30S", "1.5min", "90000ms", " 90 seconds "] {
+            assert_eq!(duration(text), Ok(Duration::from_secs(90)), "{text}");
+        }
+        assert_eq!(duration("OFF"), Ok(Duration::MAX));
+    }
+
+    #[test]
+    fn other_values_are_refused() {
+        for text in ["maybe", "-1", "nan", "inf", "1,5", "0.0", "0s", "99999999999999999h"] {
+            assert!(switch(text).is_err() && factor(text).is_err() && duration(text).is_err(), "{text}");
+        }
+        assert_eq!(number("9", 1..=8), Err("a whole number from 1 to 8".to_owned()));
+    }
+}

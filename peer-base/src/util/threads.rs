@@ -1,0 +1,50 @@
+//! Starts this crate's threads, and blocks a user's thread on a future.
+
+use std::future::Future;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Builder, Thread};
+
+/// The stack size of a thread that runs calls: as much as a main thread usually has.
+pub const CALL_STACK: usize = 8 << 20;
+
+/// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not compiled once per
+/// closure type.
+pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let run: Box<dyn FnOnce() + Send> = Box::new(run);
+    Builder::new().name(name.to_owned()).spawn(run).map(drop)
+}
+
+/// Runs `run` on a new thread, and waits for its result. Use it when the current thread is panicking or its
+/// thread-locals are destroyed. Returns `None` if no thread can be started, or if `run` panics.
+pub fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    Builder::new().name(name.to_owned()).spawn(run).ok()?.join().ok()
+}
+
+/// Like [`spawn`], but with the larger stack that a thread needs to run calls.
+pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let run: Box<dyn FnOnce() + Send> = Box::new(run);
+    Builder::new().name(name.to_owned()).stack_size(CALL_STACK).spawn(run).map(drop)
+}
+
+/// Blocks the calling thread until `future` completes. Unlike tokio's function, this works on a thread of a runtime.
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut future = pin!(future);
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(value) => return value,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}

@@ -1,0 +1,197 @@
+//! Erlang's external term format (ETF) for `peer`: the bytes in which Erlang nodes exchange data.
+//!
+//! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes without building a `Term`;
+//! the book's page `docs/src/erlang/data.md` says which term each Rust value becomes. This crate does no I/O, and no input
+//! makes it panic. Use it only through `peer::erlang`: its own interface changes without notice.
+
+use std::any::Any;
+use std::borrow::Cow;
+
+use peer_base::util::buffers;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+mod de;
+mod display;
+mod error;
+mod items;
+mod mapping;
+#[doc(hidden)]
+pub mod printed;
+#[doc(hidden)]
+pub mod reader;
+mod ser;
+#[doc(hidden)]
+pub mod tag;
+#[cfg(test)]
+mod tests;
+mod value;
+#[doc(hidden)]
+pub mod writer;
+
+pub use error::InvalidTerm;
+pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
+
+use reader::{DEPTH_OF_VALUES, LONGEST_ATOM, Problem, Reader, Token};
+
+/// The maximum size of a compressed term after decompression, in bytes.
+const LARGEST: usize = 64 << 20;
+
+impl Term {
+    /// Converts a serde value to a term.
+    ///
+    /// # Errors
+    /// Fails if the value contains a float that is not finite, or an atom of more than 255 characters.
+    pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, InvalidTerm> {
+        let mut bytes = Vec::new();
+        ser::Serializer::new(&mut bytes).add(value)?;
+        Ok(Self::decode(&bytes)?)
+    }
+
+    /// Converts the term to a serde value.
+    ///
+    /// # Errors
+    /// Fails if the term cannot be deserialized as a `T`.
+    pub fn get<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
+        let mut bytes = Vec::new();
+        self.append(&mut bytes);
+        read(&bytes)
+    }
+
+    /// Decodes a term from the bytes that Erlang's `term_to_binary` returns.
+    ///
+    /// # Errors
+    /// Fails if the bytes are not exactly one term, or if a compressed term expands to more than 64 MiB.
+    ///
+    /// ```
+    /// use peer::erlang::Term;
+    /// let term = Term::from_binary(&[131, 97, 5])?;
+    /// assert_eq!(term, Term::Integer(5));
+    /// assert_eq!(term.to_binary(), [131, 97, 5]);
+    /// # Ok::<(), peer::erlang::InvalidTerm>(())
+    /// ```
+    pub fn from_binary(bytes: &[u8]) -> Result<Self, InvalidTerm> {
+        Ok(Self::decode(&plain(bytes)?)?)
+    }
+
+    /// Encodes the term as the bytes that Erlang's `binary_to_term` reads.
+    pub fn to_binary(&self) -> Vec<u8> {
+        let mut bytes = vec![tag::VERSION];
+        self.append(&mut bytes);
+        bytes
+    }
+}
+
+impl Term {
+    /// Returns the text of a term that Erlang can print: a binary, or a list of characters, binaries and nested lists.
+    #[doc(hidden)]
+    pub fn characters(&self) -> Option<String> {
+        let mut bytes = Vec::new();
+        self.append(&mut bytes);
+        characters(&bytes)
+    }
+}
+
+/// Like [`Term::characters`], but reads an encoded term, because such lists may be nested deeper than a [`Term`]
+/// allows.
+pub fn characters(chars: &[u8]) -> Option<String> {
+    let mut reader = Reader::new(chars);
+    let (mut text, mut left) = (String::new(), 1);
+    while left > 0 {
+        left -= 1;
+        match reader.next().ok()? {
+            // Try UTF-8 whatever encoding the I/O request declares, because `file:write/2` sends UTF-8 as `latin1`.
+            Token::Binary(bytes) => {
+                for chunk in bytes.utf8_chunks() {
+                    text.push_str(chunk.valid());
+                    text.extend(chunk.invalid().iter().map(|byte| char::from(*byte)));
+                }
+            }
+            Token::Text(bytes) => text.extend(bytes.iter().map(|byte| char::from(*byte))),
+            Token::Integer(char) => text.push(char::from_u32(u32::try_from(char).ok()?)?),
+            Token::List(items) => left += items + 1,
+            Token::Nil => {}
+            _ => return None,
+        }
+    }
+    Some(text)
+}
+
+/// Strips the version byte from an encoded term, and decompresses the term if necessary.
+fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
+    match bytes {
+        [tag::VERSION, tag::COMPRESSED, rest @ ..] => {
+            let (length, rest) = rest.split_first_chunk().ok_or(Problem::Short)?;
+            let length = u32::from_be_bytes(*length) as usize;
+            if length > LARGEST {
+                return Err(InvalidTerm::new(format_args!("the term has {length} bytes, more than {LARGEST}")));
+            }
+            let plain = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(rest, length);
+            plain.map(Cow::Owned).map_err(|error| InvalidTerm::new(format_args!("cannot decompress the term: {error}")))
+        }
+        [tag::VERSION, rest @ ..] => Ok(Cow::Borrowed(rest)),
+        _ => Err(InvalidTerm::new("the bytes do not begin with 131, the version byte of Erlang terms")),
+    }
+}
+
+/// Appends a serde value as a term without the version byte. On error, `out` is unchanged.
+pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    let before = out.len();
+    ser::Serializer::new(out).add_checked(value).map_err(|error| {
+        out.truncate(before);
+        error.to_string()
+    })
+}
+
+/// Like [`append`], but also encodes an empty `Vec<u8>` as a binary instead of an empty list.
+pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
+        Some(bytes) => {
+            writer::binary(out, bytes);
+            Ok(())
+        }
+        None => append(value, out),
+    }
+}
+
+/// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or `()`.
+pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    let mut term = Vec::new();
+    append(arguments, &mut term)?;
+    let mut reader = Reader::new(&term);
+    match reader.next() {
+        Ok(Token::Tuple(items @ 1..)) => {
+            writer::list(out, items);
+            buffers::extend(out, reader.rest());
+            writer::nil(out);
+        }
+        Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
+        Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
+        _ => return Err("the arguments are not a tuple: write a single argument as `(value,)`".to_owned()),
+    }
+    buffers::recycle(term);
+    Ok(())
+}
+
+/// Returns an error message if `name` is too long for an atom.
+pub fn too_long(name: &str) -> Option<String> {
+    let length = name.chars().count();
+    (length > LONGEST_ATOM).then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
+}
+
+/// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir users do not write.
+pub fn module(name: &str) -> Cow<'_, str> {
+    let is_alias = name.starts_with(char::is_uppercase)
+        && !name.starts_with("Elixir.")
+        && name.chars().all(|char| char.is_alphanumeric() || matches!(char, '.' | '_'));
+    if is_alias { Cow::Owned(format!("Elixir.{name}")) } else { Cow::Borrowed(name) }
+}
+
+/// Decodes a serde value from a term without the version byte.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    read(bytes).map_err(|error| error.to_string())
+}
+
+fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidTerm> {
+    T::deserialize(&mut de::Deserializer::new(Reader::whole(bytes, DEPTH_OF_VALUES)?))
+}

@@ -1,0 +1,34 @@
+//! Parses the print requests of Erlang processes. See "The Erlang I/O Protocol" in the OTP documentation.
+
+use super::reader::Reader;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Printed<'a> {
+    /// The text to print, as an encoded term.
+    Text(&'a [u8]),
+    /// A function call, with encoded arguments, that returns the text to print. The printing process makes the call.
+    Result { module: String, function: String, arguments: &'a [u8] },
+}
+
+impl<'a> Printed<'a> {
+    /// Parses an encoded I/O request. Returns `None` if it is not a `put_chars` request.
+    pub fn of(request: &'a [u8]) -> Option<Self> {
+        let mut parts = Reader::new(request);
+        let count = parts.tuple().ok()?;
+        if parts.atom().ok()? != "put_chars" {
+            return None;
+        }
+        if matches!(count, 3 | 5) {
+            // Skip the character encoding.
+            parts.skip().ok()?;
+        }
+        match count {
+            2 | 3 => Some(Self::Text(parts.rest())),
+            4 | 5 => {
+                let (module, function) = (parts.atom().ok()?.into_owned(), parts.atom().ok()?.into_owned());
+                Some(Self::Result { module, function, arguments: parts.rest() })
+            }
+            _ => None,
+        }
+    }
+}

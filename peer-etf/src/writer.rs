@@ -1,0 +1,142 @@
+//! Appends encoded terms to a buffer, in formats that OTP 25 and later can read.
+
+use peer_base::util::buffers;
+
+use super::tag;
+
+/// The term `true`.
+pub(super) const TRUE: &[u8] = &[tag::SMALL_ATOM_UTF8, 4, b't', b'r', b'u', b'e'];
+
+/// The encoded integer term for each byte value. Used to deserialize the items of strings and binaries.
+pub(super) static BYTES: [[u8; 2]; 256] = {
+    let mut bytes = [[tag::SMALL_INTEGER, 0]; 256];
+    let mut byte = 0;
+    while byte < 256 {
+        bytes[byte][1] = byte as u8;
+        byte += 1;
+    }
+    bytes
+};
+
+/// Appends an atom. The length is not checked here, but decoders reject atoms of more than 255 characters.
+pub fn atom(out: &mut Vec<u8>, name: &str) {
+    let name = &name.as_bytes()[..name.len().min(u16::MAX.into())];
+    match u8::try_from(name.len()) {
+        Ok(length) => out.extend([tag::SMALL_ATOM_UTF8, length]),
+        Err(_) => {
+            out.push(tag::ATOM_UTF8);
+            out.extend_from_slice(&length_of(name.len())[2..]);
+        }
+    }
+    out.extend_from_slice(name);
+}
+
+/// Appends the header of a tuple. The caller must then append `items` terms.
+pub fn tuple(out: &mut Vec<u8>, items: usize) {
+    match u8::try_from(items) {
+        Ok(items) => out.extend([tag::SMALL_TUPLE, items]),
+        Err(_) => long(out, tag::LARGE_TUPLE, items),
+    }
+}
+
+/// Appends the header of a list. The caller must then append `items` terms, followed by [`nil`].
+pub fn list(out: &mut Vec<u8>, items: usize) {
+    long(out, tag::LIST, items);
+}
+
+pub fn nil(out: &mut Vec<u8>) {
+    out.push(tag::NIL);
+}
+
+/// Appends the header of a map. The caller must then append `pairs` keys, each followed by its value.
+pub fn map(out: &mut Vec<u8>, pairs: usize) {
+    long(out, tag::MAP, pairs);
+}
+
+/// Appends the beginning of a native record. Its module, its name, the field names and the values follow.
+pub(super) fn record(out: &mut Vec<u8>, fields: usize, is_exported: bool) {
+    long(out, tag::RECORD, fields);
+    out.push(is_exported.into());
+}
+
+pub fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
+    long(out, tag::BINARY, bytes.len());
+    buffers::extend(out, bytes);
+}
+
+/// Appends `text` as an Erlang string, which is a list of characters.
+pub fn text(out: &mut Vec<u8>, text: &str) {
+    if !text.is_empty() {
+        list(out, text.chars().count());
+        text.chars().for_each(|char| integer(out, u32::from(char).into()));
+    }
+    nil(out);
+}
+
+pub fn integer(out: &mut Vec<u8>, number: i128) {
+    if let Ok(byte) = u8::try_from(number) {
+        out.extend([tag::SMALL_INTEGER, byte]);
+    } else if let Ok(small) = i32::try_from(number) {
+        out.push(tag::INTEGER);
+        out.extend(small.to_be_bytes());
+    } else {
+        big(out, number < 0, &number.unsigned_abs().to_le_bytes());
+    }
+}
+
+/// Appends an integer that needs more than 32 bits. `digits` is its absolute value in little-endian order.
+pub(crate) fn big(out: &mut Vec<u8>, is_negative: bool, digits: &[u8]) {
+    let used = digits.iter().rposition(|digit| *digit != 0).map_or(0, |last| last + 1);
+    match u8::try_from(used) {
+        Ok(length) => out.extend([tag::SMALL_BIG, length]),
+        Err(_) => long(out, tag::LARGE_BIG, used),
+    }
+    out.push(is_negative.into());
+    out.extend_from_slice(&digits[..used]);
+}
+
+/// Appends a float, which must be finite.
+pub(crate) fn float(out: &mut Vec<u8>, number: f64) {
+    out.push(tag::NEW_FLOAT);
+    out.extend(number.to_be_bytes());
+}
+
+fn long(out: &mut Vec<u8>, tag: u8, length: usize) {
+    out.push(tag);
+    out.extend(length_of(length));
+}
+
+/// Encodes a length as four big-endian bytes. A larger length saturates, which is harmless because such a term exceeds
+/// every frame limit.
+pub(super) fn length_of(length: usize) -> [u8; 4] {
+    u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes()
+}
+
+pub(crate) fn bits(out: &mut Vec<u8>, bytes: &[u8], last: u8) {
+    long(out, tag::BIT_BINARY, bytes.len());
+    out.push(last);
+    out.extend_from_slice(bytes);
+}
+
+/// Appends a pid: its node, and its number, serial and creation.
+pub fn pid(out: &mut Vec<u8>, node: &str, numbers: [u32; 3]) {
+    out.push(tag::NEW_PID);
+    atom(out, node);
+    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+}
+
+pub fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
+    out.push(tag::V4_PORT);
+    atom(out, node);
+    out.extend(id.to_be_bytes());
+    out.extend(creation.to_be_bytes());
+}
+
+pub(crate) fn reference(out: &mut Vec<u8>, node: &str, creation: u32, numbers: &[u32]) {
+    out.push(tag::NEWER_REFERENCE);
+    // The count fits in a `u16`, because Erlang references have at most five numbers.
+    out.extend(u16::try_from(numbers.len()).unwrap_or(u16::MAX).to_be_bytes());
+    atom(out, node);
+    out.extend(creation.to_be_bytes());
+    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+}

@@ -1,0 +1,71 @@
+//! The interface between a history and its checker.
+
+use peer_base::util::timeouts::Deadline;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::operation::Operation;
+
+/// The consistency rules that a [`History`](super::History) is checked against. To write your own, implement
+/// [`Model`](super::Model).
+///
+/// ```no_run
+/// use peer::history::{Checker, History};
+/// async fn check_again<C: Checker>(path: &str) -> peer::Result {
+///     History::<C>::load(path)?.check().await
+/// }
+/// ```
+pub trait Checker: Sized + 'static {
+    /// A request.
+    type Input: Clone + PartialEq + Send + Serialize + DeserializeOwned;
+    /// A reply.
+    type Output: Clone + PartialEq + Send + Serialize + DeserializeOwned;
+
+    /// Formats an operation for a report.
+    #[doc(hidden)]
+    fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;
+
+    /// Whether the reply to this request depends on the state.
+    #[doc(hidden)]
+    fn observes(_input: &Self::Input) -> bool {
+        true
+    }
+
+    /// Whether the user's model says that this request never changes the state.
+    #[doc(hidden)]
+    fn only_reads(_input: &Self::Input) -> bool {
+        false
+    }
+
+    /// Checks the operations of one key, which are sorted by start time.
+    #[doc(hidden)]
+    fn check(operations: &[&Op<Self>], budget: Budget) -> Finding;
+}
+
+pub type Op<C> = Operation<<C as Checker>::Input, <C as Checker>::Output>;
+
+/// The step, memory and time limits for checking one key.
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    pub steps: usize,
+    pub bytes: usize,
+    pub deadline: Deadline,
+}
+
+/// The result of checking one key.
+#[derive(Debug)]
+pub enum Finding {
+    Valid,
+    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". The
+    /// first clue refers to the wrong reply.
+    Invalid {
+        what: String,
+        clues: Vec<Clue>,
+    },
+    /// The search used up its steps. A search with more steps may reach a result.
+    OutOfSteps,
+    Undecided(&'static str),
+}
+
+/// The index of an operation, and a note on how that operation relates to the wrong reply.
+pub(super) type Clue = (usize, String);

@@ -1,0 +1,28 @@
+//! The history checkers of `peer`: linearizability for registers, key-value stores and your own models, and a check
+//! for lost set elements.
+//!
+//! This crate is pure. [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a
+//! counterexample. [`file`](mod@file) converts operations to and from the bytes of a saved history. Recording the
+//! operations of a running test is the job of `peer-runtime`. Use this crate only through `peer::history`: its own
+//! interface changes without notice.
+
+mod checker;
+mod explain;
+pub mod file;
+mod key_value;
+mod linearizable;
+mod model;
+mod operation;
+mod registers;
+mod search;
+mod set;
+mod verdict;
+
+pub use checker::{Checker, Op};
+pub use explain::{in_full, times};
+pub use key_value::{KeyValue, KeyValueInput};
+pub use model::Model;
+pub use operation::{Operation, Outcome};
+pub use registers::{RegisterInput, RegisterOutput, Registers};
+pub use set::{Set, SetInput};
+pub use verdict::{Limits, Verdict, decide};

@@ -1,0 +1,113 @@
+//! Computes the verdict for a whole history, one key at a time.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
+use std::mem::discriminant;
+use std::time::Duration;
+
+use peer_base::diag::span::Span;
+use peer_base::util::timeouts::Deadline;
+
+use super::checker::{Budget, Checker, Finding, Op};
+use super::explain;
+
+/// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`] times as many steps.
+const FIRST_STEPS: usize = 256;
+const GROWTH: usize = 8;
+/// At least one in this many operations must succeed.
+const ONE_IN: usize = 20;
+
+/// The result of a check. The string in a variant explains the result for a report. See [`Model`](super::Model) for an
+/// example.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// A correct system could have given these replies.
+    Valid,
+    /// No correct system gives these replies.
+    Invalid(String),
+    /// The search reached its time or memory limit, or a set was not read after its last add.
+    Undecided(String),
+    /// No reply is wrong, but too few operations succeeded to prove anything. One of these holds: no read succeeded;
+    /// less than 5% of all operations succeeded; or less than 5% succeeded of one kind that was tried at least 20
+    /// times.
+    Vacuous(String),
+}
+
+impl Verdict {
+    /// Returns the explanation of any verdict except `Valid`.
+    #[doc(hidden)]
+    pub fn into_problem(self) -> Option<String> {
+        match self {
+            Self::Valid => None,
+            Self::Invalid(why) | Self::Undecided(why) | Self::Vacuous(why) => Some(why),
+        }
+    }
+}
+
+/// The time and the memory that the check of one history may use.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub time: Duration,
+    pub bytes: usize,
+}
+
+/// Returns the verdict and its counterexample. `offset` is added to all times shown in them.
+pub fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration) -> (Verdict, Vec<Span>) {
+    let deadline = Deadline::after(limits.time);
+    // Search the keys in turns, so that a key that is slow to check cannot hide a wrong reply on another key.
+    let keys = grouped(all, |operation| &operation.key).into_iter();
+    let mut turns: VecDeque<_> = keys.map(|operations| (operations.len() * FIRST_STEPS, operations)).collect();
+    let mut undecided = None;
+    while let Some((steps, operations)) = turns.pop_front() {
+        let (key, count) = (&operations[0].key, operations.len());
+        match C::check(&operations, Budget { steps, bytes: limits.bytes, deadline }) {
+            Finding::Valid => {}
+            Finding::OutOfSteps => turns.push_back((steps.saturating_mul(GROWTH), operations)),
+            Finding::Undecided(why) => {
+                undecided.get_or_insert(format!("key {key:?} is undecided, with {count} operations: {why}"));
+            }
+            Finding::Invalid { what, clues } => {
+                let rows = explain::counterexample::<C>(&operations, &clues, offset);
+                let text = format!("key {key:?} {what}\n{} of its {count} operations:", rows.len());
+                return (Verdict::Invalid(text + &explain::table(&rows)), rows);
+            }
+        }
+    }
+    let verdict = undecided.map(Verdict::Undecided).or_else(|| vacuous::<C>(all).map(Verdict::Vacuous));
+    (verdict.unwrap_or(Verdict::Valid), Vec::new())
+}
+
+/// Returns an explanation if the history proves nothing because too few operations succeeded.
+fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
+    if all.is_empty() {
+        return Some("the history has no operations".to_owned());
+    }
+    let too_few = |operations: Vec<&Op<C>>, which: &str| {
+        let (ok, count) = (operations.iter().filter(|operation| operation.is_ok()).count(), operations.len());
+        // Take the example from the middle, because the last operations were cut off when the workload ended.
+        let example = operations[count / 2..].iter().find(|operation| !operation.is_ok());
+        let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
+        Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))
+    };
+    let kinds = grouped(all, |operation| (discriminant(&operation.input), C::only_reads(&operation.input))).into_iter();
+    let has_reads = all.iter().any(|operation| C::only_reads(&operation.input));
+    let observes = if has_reads { C::only_reads } else { C::observes };
+    let is_observed = all.iter().any(|operation| operation.is_ok() && observes(&operation.input));
+    too_few(all.iter().collect(), "operations")
+        .or_else(|| kinds.filter(|kind| kind.len() >= ONE_IN).find_map(|kind| too_few(kind, "operations of one kind")))
+        .or_else(|| (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned()))
+}
+
+/// Groups items by key. Both the groups and the items within a group keep the order of `all`.
+fn grouped<'a, T, K: Eq + Hash>(all: &'a [T], key: impl Fn(&'a T) -> K) -> Vec<Vec<&'a T>> {
+    let (mut numbers, mut groups) = (HashMap::new(), Vec::new());
+    for item in all {
+        let number = *numbers.entry(key(item)).or_insert_with(|| {
+            groups.push(Vec::new());
+            groups.len() - 1
+        });
+        groups[number].push(item);
+    }
+    groups
+}

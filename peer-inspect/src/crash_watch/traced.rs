@@ -1,0 +1,150 @@
+//! Watches a process for a crash, either by tracing it from its start or by checking it on demand.
+
+use std::fmt;
+use std::sync::Arc;
+
+use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH, NAMES};
+use rustix::process::Signal;
+use tokio::sync::oneshot;
+
+use super::observed::Observed;
+use super::running::Looks;
+use super::search::Search;
+use super::tracing::{Condition, Look};
+use super::tracing::{Tracing, is_traceable};
+use crate::os::processes::{self, Seen};
+use crate::os::tracer::{Difference, Tracer};
+use crate::os::{self, Stop, StopCause};
+use crate::traced::{Handler, InHandler};
+
+pub struct CrashWatch {
+    pid: u32,
+    may_trace: bool,
+    tracer: Option<Arc<Tracer>>,
+    observed: Arc<Mutex<Observed>>,
+    looks: Mutex<Looks>,
+}
+
+impl CrashWatch {
+    pub fn begin(pid: u32, tracing: Tracing) -> Self {
+        let observed = Arc::<Mutex<Observed>>::default();
+        let shared = Arc::clone(&observed);
+        let observe = move |stop: &Stop| {
+            shared.lock().update(stop);
+            stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
+        };
+        let tracer = (tracing == Tracing::Lasting).then(|| Tracer::attach(pid, observe)).flatten();
+        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, looks: Mutex::default() }
+    }
+
+    pub fn is_traced(&self) -> bool {
+        self.tracer.is_some()
+    }
+
+    /// Whether the tracer knows that a signal has stopped the process.
+    pub fn is_stopped(&self) -> bool {
+        self.tracer.as_ref().is_some_and(|tracer| tracer.facts().is_stopped)
+    }
+
+    /// Whether the tracer has seen that the process is ending abnormally.
+    pub fn is_fatal(&self) -> bool {
+        self.observed.lock().is_fatal
+    }
+
+    /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the check was
+    /// inconclusive.
+    pub fn look_for_handler(&self, look: Look) -> Condition {
+        if look == Look::Thorough {
+            // Let the tracer catch up first, because a thread may be stopped at a signal that the tracer has not
+            // processed yet.
+            self.catch_up();
+        }
+        let is_complete = self.tracer.as_ref().is_some_and(|tracer| !tracer.facts().has_gaps);
+        let (handled, deliveries) = {
+            let observed = self.observed.lock();
+            (observed.handled.clone(), observed.deliveries)
+        };
+        if is_complete && handled.is_empty() {
+            return Condition::Healthy;
+        }
+        let mut looks = self.looks.lock();
+        let last = looks.running.as_ref().map(|running| running.handler.tid);
+        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, look };
+        let found = match search.run() {
+            InHandler::Yes(handler) => Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries)),
+            InHandler::Unknown
+                if looks.running.as_ref().is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
+            {
+                return Condition::Suspect;
+            }
+            InHandler::Unknown | InHandler::No => None,
+        };
+        if found.is_none() {
+            // Let the tracer catch up, because a handler that has just returned may have left a fatal signal pending.
+            self.catch_up();
+        }
+        let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
+        let signal = looks.record(found, delivery);
+        if self.may_trace && !is_complete {
+            looks.watch_for_recurrence(self.pid);
+        }
+        signal.map_or(Condition::Healthy, Condition::InCrashHandler)
+    }
+
+    fn catch_up(&self) {
+        self.tracer.iter().for_each(|tracer| tracer.catch_up());
+    }
+
+    /// Whether the handler might be harmless, and has failed to return only because the process is paused.
+    fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
+        let is_stopped = self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
+        is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
+    }
+
+    /// Says how tracing may have changed the behaviour of the process.
+    pub fn remark(&self) -> Option<String> {
+        let what = match self.tracer.as_ref()?.facts().difference? {
+            Difference::IgnoredSignal(signal) => {
+                format!(
+                    "it received signal {signal}, which it ignores, and that can interrupt or delay a traced system call"
+                )
+            }
+            Difference::ManyFaults => {
+                "tracing paused after many handled faults, so a crash in that pause has no location".to_owned()
+            }
+            Difference::InterruptedCall => {
+                "an ignored signal interrupted one of its system calls, so tracing was stopped".to_owned()
+            }
+            Difference::ForeignWait => {
+                "a `wait` or `waitpid(-1)` in the test process returned a traced thread, so tracing was stopped"
+                    .to_owned()
+            }
+        };
+        Some(format!("the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"))
+    }
+
+    /// Returns the crash location of a process that has exited for `reason`, if it is known.
+    pub async fn report(&self, reason: &Reason) -> Option<CrashReport> {
+        let is_crash = match reason {
+            Reason::Killed(signal) => os::CRASH_SIGNALS.contains(signal),
+            other => matches!(other, Reason::Exited(_)),
+        };
+        let stuck =
+            self.looks.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
+        let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
+        let (found, report) = oneshot::channel();
+        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
+        io_thread::within(Deadline::after(NAMES), report).await?.ok()
+    }
+}
+
+impl fmt::Debug for CrashWatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CrashWatch").finish_non_exhaustive()
+    }
+}

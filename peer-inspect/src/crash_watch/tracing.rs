@@ -1,0 +1,51 @@
+//! How far a crash watch may disturb its process, and what a check for a crash can find.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+/// When crash detection may use `ptrace` on a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tracing {
+    /// Trace the process continuously from its start.
+    Lasting,
+    /// Trace only temporarily, to examine a thread that may be in a crash handler.
+    OnSuspicion,
+    Never,
+}
+
+/// How much a check for a crash may disturb the process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Look {
+    /// Stops only a thread that shows a sign of a crash.
+    Gentle,
+    /// Also briefly stops the running threads of an untraced process. This can interrupt a system call, so use it only
+    /// on a process that is about to be terminated or paused.
+    Thorough,
+}
+
+/// Whether a process that has no exit status yet is healthy, crashing or exiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Condition {
+    Healthy,
+    /// There is a sign of a crash, but no proof.
+    Suspect,
+    /// A thread runs the handler of this crash signal.
+    InCrashHandler(i32),
+    /// The process is certain to exit.
+    Ending,
+}
+
+/// Whether an executable contains Rust code and a symbol table, and was built without a sanitizer.
+#[cfg(stacks)]
+pub fn is_traceable(program: &Path) -> bool {
+    crate::elf::Elf::open(program).is_some_and(|elf| {
+        let is_sanitized = || elf.has(".preinit_array") || elf.mentions(".dynstr", "san.so");
+        elf.has(".symtab") && elf.mentions(".comment", "rustc") && !is_sanitized()
+    })
+}
+
+#[cfg(not(stacks))]
+pub fn is_traceable(_: &Path) -> bool {
+    false
+}

@@ -1,0 +1,36 @@
+//! Inspects the sections of an ELF executable without running it.
+
+use std::fs::File;
+use std::path::Path;
+
+use object::elf::FileHeader64;
+use object::read::elf::{FileHeader, SectionHeader};
+use object::{NativeEndian, ReadCache};
+
+/// An executable. Only the parts that are asked for are read.
+pub struct Elf(ReadCache<File>);
+
+impl Elf {
+    /// Opens an executable by its path, or by a name that is looked up in `PATH`.
+    pub fn open(program: &Path) -> Option<Self> {
+        let folders = if program.components().count() > 1 { ".".into() } else { std::env::var_os("PATH")? };
+        let path = std::env::split_paths(&folders).map(|folder| folder.join(program)).find(|path| path.is_file())?;
+        Some(Self(ReadCache::new(File::open(path).ok()?)))
+    }
+
+    pub fn has(&self, section: &str) -> bool {
+        self.section(section).is_some()
+    }
+
+    /// Whether a section, which should be small, contains `text`.
+    #[cfg(stacks)]
+    pub fn mentions(&self, section: &str, text: &str) -> bool {
+        let data = self.section(section).and_then(|section| section.data(NativeEndian, &self.0).ok());
+        String::from_utf8_lossy(data.unwrap_or_default()).contains(text)
+    }
+
+    fn section(&self, name: &str) -> Option<&impl SectionHeader<Endian = NativeEndian>> {
+        let sections = FileHeader64::<NativeEndian>::parse(&self.0).ok()?.sections(NativeEndian, &self.0).ok()?;
+        Some(sections.section_by_name(NativeEndian, name.as_bytes())?.1)
+    }
+}

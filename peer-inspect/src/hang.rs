@@ -1,0 +1,197 @@
+//! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
+#![cfg_attr(not(stacks), expect(dead_code, reason = "nothing is found without the feature `stacks`"))]
+
+use std::time::Duration;
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::diag::trace::Trace;
+
+/// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
+#[derive(Clone, Debug, Default)]
+pub struct Hang {
+    /// The nodes that a signal has stopped.
+    pub stopped: Vec<NodeId>,
+    pub cycles: Vec<Cycle>,
+    /// Wait chains that start at a thread or task that spins or blocks its runtime.
+    pub stalls: Vec<Chain>,
+    /// The unanswered requests, with the most likely cause of the failure first.
+    pub requests: Vec<Request>,
+    /// The remote function calls that have not returned: the path and the wait chain of each function.
+    pub calls: Vec<(String, Chain)>,
+    /// Wait chains that start at a thread or task in a kind of wait that is normally brief in a healthy server.
+    pub suspects: Vec<Chain>,
+    pub missing: Vec<Missing>,
+}
+
+/// A wait cycle: threads and tasks that each wait for the next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cycle {
+    pub members: Vec<Party>,
+    /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer queued on an `RwLock`
+    /// blocks the lock's readers.
+    pub waiters: Vec<Party>,
+    /// An event that could still end a member's wait, if there is one.
+    pub way_out: Option<WayOut>,
+    /// Whether an unanswered request or call is waiting for this cycle.
+    pub holds_up_request: bool,
+    /// If the cycle appears only in heap copies, how long before the failure they were taken. `None` if the cycle still
+    /// exists.
+    pub age: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WayOut {
+    Timer,
+    /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a permit that no task
+    /// holds.
+    Other,
+}
+
+/// A request on a TCP connection that a node has not answered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    pub node: NodeId,
+    pub port: u16,
+    /// How long the request was observed to be unanswered. `None` if only the server's end of the connection shows the
+    /// request.
+    pub waited: Option<Duration>,
+    pub chain: Chain,
+    /// If the chain appears only in heap copies, how long before the failure they were taken. `None` if the chain still
+    /// exists.
+    pub age: Option<Duration>,
+}
+
+/// A wait chain: a sequence of threads and tasks in which each waits for the next.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Chain {
+    pub parties: Vec<Party>,
+    pub end: End,
+}
+
+/// What the last party in a chain is waiting for, as far as that is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum End {
+    #[default]
+    Unknown,
+    /// The last party waits for an earlier party in the same chain.
+    Loop,
+    /// The last party waits for a member of a wait cycle.
+    Cycle,
+    /// The last party waits on a connection that this node has not accepted.
+    Unaccepted(NodeId),
+    /// The last party waits on a connection to this node, which has not read all the data sent to it.
+    Unread(NodeId),
+    /// The last party waits on a connection to this node, where no user code was found to own the connection.
+    Unseen(NodeId),
+    /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
+    NoPermit,
+    /// The last party waits for a lock whose holder was not found. These threads, in no particular order, have the
+    /// lock's address on their stacks.
+    AnyOf(Vec<Party>),
+}
+
+/// A thread or a task in a chain or a cycle.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Party {
+    pub node: NodeId,
+    pub is_thread: bool,
+    pub trace: Trace,
+    pub state: State,
+    /// How the previous party in the chain depends on this party.
+    pub link: Option<Link>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    Spins,
+    BlocksRuntime,
+    /// The party made no observed progress. The kind is `None` if it waits for several things, or for something
+    /// unknown.
+    Waits(Option<WaitKind>),
+    /// The party made no progress, although messages are queued in its channel.
+    LeavesMessages,
+    Moves,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Link {
+    /// This party holds the resource that the previous party's wait needs.
+    Holds(WaitKind),
+    /// This party may hold the resource: the only evidence is an address on its stack.
+    MayHold(WaitKind),
+    /// This party owns the other end of the previous party's connection.
+    Connection,
+    /// This party owns the listener in whose accept queue the connection is waiting.
+    Listener,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WaitKind {
+    Lock,
+    FullChannel,
+    Permit,
+    Reply,
+    Join,
+    /// A wait for any task in a `JoinSet`.
+    JoinAny,
+    /// A `Notify`, a condition variable or a barrier.
+    Event,
+    Message,
+    Io,
+    Timer,
+}
+
+impl WaitKind {
+    /// Returns whether this kind of wait is typical of an idle server.
+    pub(crate) fn is_idle(self) -> bool {
+        matches!(self, Self::Message | Self::Io | Self::Timer)
+    }
+
+    /// Returns whether this kind of wait is contention for a resource, which is brief in most healthy servers.
+    pub(crate) fn is_contention(self) -> bool {
+        matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
+    }
+}
+
+/// A kind of thread or task that one node has fewer of than all other nodes that run the same executable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Missing {
+    pub node: NodeId,
+    /// The count on this node, and the count on each of the other nodes.
+    pub counts: [usize; 2],
+    /// An example of the missing thread or task, taken from another node.
+    pub example: Party,
+}
+
+impl Party {
+    pub fn kind(&self) -> &'static str {
+        if self.is_thread { "thread" } else { "task" }
+    }
+
+    /// Returns whether both parties are on the same node and have the same trace.
+    pub fn is_alike(&self, other: &Self) -> bool {
+        self.node == other.node && self.trace == other.trace
+    }
+}
+
+impl State {
+    /// Describes the state as a verb phrase that completes "a task that ...".
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Spins => "spins",
+            Self::BlocksRuntime => "blocks its async runtime",
+            Self::LeavesMessages => "leaves messages in its channel",
+            Self::Moves => "still runs now and then",
+            Self::Waits(Some(WaitKind::Lock)) => "waits for a lock",
+            Self::Waits(Some(WaitKind::FullChannel)) => "waits to send on a full channel",
+            Self::Waits(Some(WaitKind::Permit)) => "waits for a semaphore",
+            Self::Waits(Some(WaitKind::Reply)) => "waits for a reply",
+            Self::Waits(Some(WaitKind::Join | WaitKind::JoinAny)) => "waits for another thread or task to end",
+            Self::Waits(Some(WaitKind::Event)) => "waits for a notification",
+            Self::Waits(Some(WaitKind::Message)) => "waits for a message",
+            Self::Waits(Some(WaitKind::Io)) => "waits for I/O",
+            Self::Waits(Some(WaitKind::Timer)) => "waits for a timer",
+            Self::Waits(None) => "waits",
+        }
+    }
+}

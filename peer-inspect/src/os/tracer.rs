@@ -1,0 +1,97 @@
+//! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers.
+//!
+//! The kernel accepts ptrace requests only from the thread that attached, so each [`Session`] has its own thread.
+
+mod alarm;
+mod blocking;
+mod repeat;
+mod session;
+mod shared;
+mod sleeps;
+
+use std::sync::{Arc, Weak, mpsc};
+use std::time::Duration;
+
+use alarm::Alarm;
+use session::{Observer, Session};
+pub(crate) use shared::{Difference, Facts, Halt};
+use shared::{HaltRequest, Shared};
+
+use super::ptrace::Stop;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::READ;
+
+static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
+
+/// The handle to a thread that traces a process. Tracing ends soon after it is dropped.
+pub(crate) struct Tracer {
+    pid: u32,
+    shared: Arc<Shared>,
+    requests: mpsc::Sender<HaltRequest>,
+}
+
+impl Tracer {
+    /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
+    /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
+    pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Arc<Self>> {
+        Self::begin(pid, None, Box::new(observe))
+    }
+
+    /// Like [`attach`](Self::attach), for one thread of a running process. The thread is not interrupted.
+    pub(crate) fn attach_to_thread(
+        pid: u32,
+        tid: u32,
+        observe: impl FnMut(&Stop) -> bool + Send + 'static,
+    ) -> Option<Arc<Self>> {
+        Self::begin(pid, Some(tid), Box::new(observe))
+    }
+
+    fn begin(pid: u32, only: Option<u32>, observe: Observer) -> Option<Arc<Self>> {
+        let ((attached, outcome), (requests, inbox)) = (mpsc::channel(), mpsc::channel());
+        let trace = move || {
+            let Ok(alarm) = Alarm::for_this_thread() else { return };
+            let shared = Arc::new(Shared { alarm, facts: Mutex::default() });
+            if let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) {
+                let _ = attached.send(Arc::clone(&shared)); // The receiver waits for this.
+                session.follow(&shared.alarm, &inbox);
+            }
+        };
+        threads::spawn("peer-tracer", trace).ok()?;
+        let tracer = Arc::new(Self { pid, shared: outcome.recv().ok()?, requests });
+        let mut all = ALL.lock();
+        all.retain(|tracer| tracer.strong_count() > 0);
+        all.push(Arc::downgrade(&tracer));
+        Some(tracer)
+    }
+
+    pub(crate) fn facts(&self) -> Facts {
+        *self.shared.facts.lock()
+    }
+
+    /// Waits until the observer has seen the stops that have happened so far.
+    pub(crate) fn catch_up(&self) {
+        drop(self.halt(&[], Duration::ZERO));
+    }
+
+    /// Returns `None` if the session has ended.
+    fn halt(&self, tids: &[u32], limit: Duration) -> Option<Halt> {
+        let (request, answer) = HaltRequest::new(tids, limit);
+        self.requests.send(request).ok()?;
+        self.shared.alarm.set(Duration::ZERO);
+        answer.recv_timeout(limit + READ).ok()
+    }
+}
+
+/// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Omits threads
+/// that have exited, threads that the kernel refuses to trace, and threads that do not stop within `limit` because they
+/// are waiting for a disk or a processor.
+pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
+    // The pid of an exited process may have been reused, so use the newest tracer with this pid.
+    let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);
+    tracer.and_then(|tracer| tracer.halt(tids, limit)).or_else(|| {
+        let (request, answer) = HaltRequest::new(tids, limit);
+        threads::spawn("peer-tracer", move || Session::brief(pid).halt(request)).ok()?;
+        answer.recv_timeout(limit + READ).ok()
+    })
+}

@@ -1,0 +1,149 @@
+//! Hides from a thread that tracing has interrupted its system call.
+//!
+//! A traced thread wakes up for each stop, and even for a signal that it ignores. The kernel restarts most system calls
+//! afterwards, but the calls listed in `blocking` fail with `EINTR` or transfer only part of their data. The tracer
+//! makes the thread repeat such a call. Repeating restarts the call's time-out, so the tracer follows the call and ends
+//! it at its original deadline.
+
+use std::time::{Duration, Instant};
+
+use super::blocking::{self, IN_PROGRESS, INTERRUPTED, Wait};
+use crate::os::ptrace;
+use crate::os::registers::Call;
+
+/// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
+const RESTART: i64 = -514;
+/// `ERESTARTSYS` of the kernel, with which a signal interrupts a transfer that has no time-out.
+const RESTART_BY_ACTION: i64 = -512;
+/// How late the kernel may end a timed wait, in addition to one eighth of the time-out.
+const TIMER_SLACK: Duration = Duration::from_millis(50);
+
+/// An interrupted system call that the tracer makes a thread repeat.
+pub(super) struct Repeat {
+    /// The registers with which the call would return if it ended now.
+    call: Call,
+    /// The call's original deadline, and the result that it returns on time-out.
+    limit: Option<(Instant, i64)>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The thread's registers are set up to repeat the call, and the thread has not run since.
+    Prepared,
+    Running,
+    /// The call is still running, but the tracer has requested an interruption because the deadline has passed.
+    Expiring,
+    /// The call was interrupted again. The thread will stop once more before the call returns.
+    Interrupted,
+}
+
+pub(super) enum Repair {
+    /// The call needs no further attention from the tracer.
+    Done,
+    /// The call has been restarted, and [`Repeat`] must see each stop of the thread.
+    Followed(Box<Repeat>),
+    /// The interruption could not be hidden, so the thread may notice it.
+    Failed,
+}
+
+impl Repeat {
+    /// Hides the interruption of a system call by repeating the call. `began` is a time at which the call was known to
+    /// be blocked already.
+    pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
+        let limit = match blocking::wait_of(pid, tid, &call) {
+            Wait::Over => return Repair::Done,
+            Wait::Unlimited if call.result() == INTERRUPTED => return restart(tid, call, Repair::Done),
+            Wait::Unreadable if call.result() == INTERRUPTED => return restart(tid, call, Repair::Failed),
+            Wait::Unreadable | Wait::Unsupported => return Repair::Failed,
+            Wait::Unlimited => None,
+            Wait::Limited(limit, result) => {
+                // If `began` is longer ago than the time-out, it must belong to an earlier call.
+                let is_of_this_call =
+                    |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
+                let began = began.filter(is_of_this_call).unwrap_or_else(Instant::now);
+                began.checked_add(limit).map(|deadline| (deadline, result))
+            }
+        };
+        Repair::Followed(Box::new(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid)))
+    }
+
+    /// Hides the interruption of a system call, as far as is possible when the tracer is about to detach.
+    pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
+        match blocking::wait_of(pid, tid, &call) {
+            Wait::Over => Repair::Done,
+            _ if call.result() != INTERRUPTED => Repair::Failed,
+            Wait::Unlimited => restart(tid, call, Repair::Done),
+            Wait::Limited(..) | Wait::Unreadable if !blocking::is_of_event_loop(&call) => {
+                restart(tid, call, Repair::Failed)
+            }
+            _ => Repair::Failed,
+        }
+    }
+
+    /// Returns the time at which [`expire`](Self::expire) must be called.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.limit.filter(|_| self.phase == Phase::Running).map(|(deadline, _)| deadline)
+    }
+
+    pub(super) fn expire(&mut self, tid: u32) {
+        self.phase = Phase::Expiring;
+        ptrace::interrupt(tid);
+    }
+
+    /// Handles a stop that would not have interrupted the call without a tracer.
+    pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
+        // Repeat the call even if its deadline has passed, since the awaited event may have happened meanwhile.
+        if self.phase == Phase::Interrupted {
+            self.call.after(self.done().unsigned_abs()).with_result(RESTART).write(tid);
+            self.phase = Phase::Prepared;
+        }
+        self
+    }
+
+    /// Handles a signal that would have interrupted the call even without a tracer.
+    pub(super) fn at_signal(self, tid: u32) {
+        self.call.finished().write(tid);
+    }
+
+    /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call has ended.
+    pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
+        // Writing the saved registers into any other call would corrupt the thread.
+        let result = Call::read(tid).filter(|now| now.place() == self.call.place())?.result();
+        if self.phase == Phase::Prepared {
+            return Some(Self { phase: Phase::Running, ..self });
+        }
+        let is_interrupted = result == INTERRUPTED || result == RESTART_BY_ACTION;
+        let total = match self.done() {
+            0 if is_interrupted => INTERRUPTED,
+            // A repeated `connect` fails with `EALREADY`, because the first attempt has already started connecting.
+            0 if result == -i64::from(libc::EALREADY) && self.call.number() == libc::SYS_connect => IN_PROGRESS,
+            0 => result,
+            done => done + result.max(0),
+        };
+        self.call = self.call.with_result(total);
+        let may_go_on = is_interrupted || result > 0 && blocking::has_rest(pid, tid, &self.call);
+        match self.limit.filter(|(deadline, _)| *deadline <= Instant::now()) {
+            Some((_, timed_out)) if total == INTERRUPTED => self.call.with_result(timed_out).finished().write(tid),
+            None if may_go_on => {
+                // The kernel restarts a call only while the thread checks for pending signals. The interrupt makes the
+                // thread stop at that point.
+                self.call.write(tid);
+                ptrace::interrupt(tid);
+                return Some(Self { phase: Phase::Interrupted, ..self });
+            }
+            _ => self.call.finished().write(tid),
+        }
+        None
+    }
+
+    /// How many bytes the call has transferred.
+    fn done(&self) -> i64 {
+        self.call.result().max(0)
+    }
+}
+
+fn restart(tid: u32, call: Call, outcome: Repair) -> Repair {
+    call.with_result(RESTART).write(tid);
+    outcome
+}

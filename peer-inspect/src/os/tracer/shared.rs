@@ -1,0 +1,94 @@
+//! The state and the messages that a tracing thread shares with its users.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::READ;
+
+use super::alarm::Alarm;
+use crate::os::stack_copy::Registers;
+
+pub(super) struct Shared {
+    pub(super) alarm: Alarm,
+    pub(super) facts: Mutex<Facts>,
+}
+
+/// What a tracer knows about its process.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Facts {
+    /// Whether a signal has stopped the process. Only the tracer knows, since the kernel shows the same state for all
+    /// stops of a traced process.
+    pub(crate) is_stopped: bool,
+    /// Whether any thread has run untraced for a while, so that the tracer may have missed a signal.
+    pub(crate) has_gaps: bool,
+    /// The most serious effect that tracing has had.
+    pub(crate) difference: Option<Difference>,
+}
+
+/// An effect of tracing on a process, from the least to the most serious.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Difference {
+    /// The process received this signal, which it ignores. Without a tracer, the kernel would have discarded the
+    /// signal.
+    IgnoredSignal(i32),
+    /// A thread handled so many faults that the tracer detached from it for a while.
+    ManyFaults,
+    /// A system call was interrupted, and the tracer could not hide that.
+    InterruptedCall,
+    /// Another thread of this process waited for any child, and consumed a stop report that was meant for the tracer.
+    ForeignWait,
+}
+
+pub(super) struct HaltRequest {
+    pub(super) tids: Vec<u32>,
+    pub(super) limit: Duration,
+    answer: mpsc::Sender<Halt>,
+}
+
+/// Stopped threads. They run again when this is dropped, or when this process is killed.
+pub(crate) struct Halt {
+    pub(crate) threads: Vec<(u32, Registers)>,
+    /// The threads that were asked to stop, and have not stopped in time.
+    pub(crate) late: Vec<u32>,
+    /// Whether a signal such as SIGSTOP had already stopped the threads.
+    pub(crate) was_stopped: bool,
+    release: mpsc::Sender<mpsc::Sender<()>>,
+}
+
+impl HaltRequest {
+    pub(super) fn new(tids: &[u32], limit: Duration) -> (Self, mpsc::Receiver<Halt>) {
+        let (answer, receiver) = mpsc::channel();
+        (Self { tids: tids.to_vec(), limit, answer }, receiver)
+    }
+
+    /// Sends the [`Halt`] to the requester, waits until the requester drops it, and then calls `resume`.
+    pub(super) fn answer(
+        self,
+        threads: Vec<(u32, Registers)>,
+        late: Vec<u32>,
+        was_stopped: bool,
+        resume: impl FnOnce(),
+    ) {
+        let (release, released) = mpsc::channel();
+        if let Err(mpsc::SendError(halt)) = self.answer.send(Halt { threads, late, was_stopped, release }) {
+            // The requester has given up. Drop the receiver first, so that dropping `halt` does not block.
+            drop(released);
+            drop(halt);
+            return resume();
+        }
+        let _resumed = released.recv();
+        resume();
+    }
+}
+
+impl Drop for Halt {
+    fn drop(&mut self) {
+        let (resumed, end) = mpsc::channel();
+        if self.release.send(resumed).is_ok() {
+            // Wait until the tracing thread has resumed the threads and dropped the sender. Another halt could not
+            // attach to them before that.
+            let _ = end.recv_timeout(READ);
+        }
+    }
+}

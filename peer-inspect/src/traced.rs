@@ -1,0 +1,196 @@
+//! The implementation of the `stacks` feature.
+
+mod actor;
+mod budget;
+mod chains;
+mod connections;
+mod exchange;
+mod findings;
+#[cfg(fuzzing)]
+pub mod garbage;
+mod graph;
+mod handler;
+mod holders;
+mod inspect;
+mod listing;
+mod looks;
+mod memory;
+mod missing;
+mod module;
+mod movement;
+mod names;
+mod progress;
+mod requests;
+mod running;
+mod sample;
+mod sampled;
+mod sections;
+mod sockets;
+mod symbols;
+mod tasks;
+mod thread;
+mod unanswered;
+mod units;
+mod unwind;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub(crate) use handler::Handler;
+pub(crate) use handler::{InHandler, in_handler};
+use names::Lines;
+use progress::Baseline;
+pub(crate) use sample::Sample;
+use sampled::{Node, Sampled};
+pub use unanswered::Watch;
+
+use super::hang::Hang;
+use super::view::{Functions, NodeStacks};
+use crate::os;
+use crate::os::crash_notice::CrashNotice;
+use crate::os::stack_copy::{ProcessCopy, ThreadSample};
+use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use peer_base::diag::place;
+use peer_base::diag::stack_frame::StackFrame;
+use peer_base::util::timeouts::{Deadline, STOPPED};
+
+/// How long the origin may spend reading the tasks of all nodes after a test fails. The limit fits within the grace
+/// period of an interrupt.
+const TASK_SCAN: Duration = Duration::from_secs(6);
+
+/// The stacks of several nodes at one moment.
+#[derive(Clone, Default)]
+pub struct Stacks(Arc<Sampled>);
+
+impl Stacks {
+    /// Samples the processes of these nodes, which have a pid if they run on this machine. For one that does not, or that
+    /// the kernel refuses to trace, `ask` returns the copy that the node has made of itself. Leaves out the nodes that do not answer either.
+    pub fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
+        let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
+        let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
+        let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
+            let baseline =
+                pid.filter(|_| traced.is_some()).map(|pid| Baseline::take(pid, &unchanged)).unwrap_or_default();
+            let copied = || {
+                let copied = ask(&id.name)?;
+                match pid {
+                    Some(pid) => Sample::copied(pid, copied.threads).ok(),
+                    None => Sample::elsewhere(copied).ok(),
+                }
+            };
+            let sample = traced.or_else(copied)?;
+            Some(Node { id, pid, sample, baseline })
+        });
+        Self(Arc::new(Sampled::new(samples.collect())))
+    }
+
+    /// Reads the tasks of the nodes, which must still be running, and follows their waits. The time budget is smaller
+    /// after an interrupt.
+    pub fn inspect(&self, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
+        self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN }, functions);
+    }
+
+    /// Returns the possible reasons why the nodes do not answer.
+    pub fn hang(&self) -> Hang {
+        self.0.found.get().map(|found| found.hang.clone()).unwrap_or_default()
+    }
+
+    /// Returns the TCP connections from this process to the nodes.
+    pub fn connections(&self) -> &[super::view::Connection] {
+        self.0.found.get().map_or(&[], |found| &found.connections)
+    }
+
+    /// Returns the remote functions that are running, each as node name, function path and current source location.
+    pub fn running(&self, functions: &Functions) -> Vec<(String, String, String)> {
+        self.0.threads().flat_map(|(node, threads)| running::running(&node.id.name, threads, functions)).collect()
+    }
+
+    /// The threads and tasks of each node.
+    pub fn nodes(&self) -> Vec<NodeStacks> {
+        self.0.found.get().map(|found| found.nodes.clone()).unwrap_or_default()
+    }
+
+    /// The directory in which the program of a node was compiled, if that is known.
+    pub fn root(&self, node: &str) -> Option<&'static str> {
+        Some(module::executable(&self.0.nodes.iter().find(|it| *it.id.name == *node)?.sample)?.0.root())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.nodes.is_empty()
+    }
+
+    /// Formats the stacks of all nodes as text. The text is empty if there are no stacks.
+    pub fn text(&self) -> String {
+        self.nodes().iter().map(listing::text).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// Copies the stack of a crashing thread. The crashing process waits for the copy, and then exits.
+pub fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
+    Sample::of_crash(pid, notice).ok()
+}
+
+/// Returns the current source location of user code in a process's main thread, or in the future that the main thread
+/// is blocked on.
+pub fn place_of_main(pid: u32) -> Option<String> {
+    let sample = sample::of_all(&[Some(pid)]).pop()??;
+    let main = unwind::threads(&sample, Lines::OfUser).into_iter().find(|thread| thread.tid == Some(pid))?;
+    let awaited = || {
+        let ((module, image), memory) = (module::executable(&sample)?, memory::Memory::of(pid).ok()?);
+        let tasks = tasks::Tasks { types: module.tasks(), memory: &memory, image };
+        place::place(&tasks.read(tasks.blocked_on(&main)?).branches.first()?.frames)
+    };
+    main.actor()?.is_in_block_on().then(awaited).flatten().or_else(|| place::place(&main.frames))
+}
+
+/// A copy of the stack of the thread that created this value.
+pub struct OwnStack(Option<ThreadSample>);
+
+impl OwnStack {
+    pub fn take() -> Self {
+        Self(os::copy_own_stack())
+    }
+
+    /// Describes the source location of the user code in this stack, and its callers.
+    pub fn path(self) -> Option<String> {
+        place::path(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
+    }
+}
+
+/// A thread of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnThread(u32);
+
+impl OwnThread {
+    pub fn current() -> Self {
+        Self(os::thread_id())
+    }
+
+    /// Describes the current source location of the user code in this thread, and its callers.
+    pub fn path(self) -> Option<String> {
+        place::path(&frames(
+            Lines::OfUser,
+            &Sample::copied(std::process::id(), vec![os::copy_stack(self.0, Deadline::after(STOPPED))?]).ok()?,
+        )?)
+    }
+}
+
+/// Builds the report for a crashed thread. It contains the source location of the user code, and further details for
+/// the crash dump: the memory usage of the process, and all frames of the thread.
+pub fn describe(crash: &Sample) -> CrashReport {
+    let frames = frames(Lines::All, crash).unwrap_or_default();
+    let status = |name| crash.status(name).unwrap_or("unknown");
+    let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
+    text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
+    text.extend(frames.iter().map(listing::line));
+    let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
+    let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| Location::parse(it.location.as_ref()?));
+    CrashReport { place: place::place(frames), details: text, is_overflow: false, location }
+}
+
+/// Returns the frames of the sample's first thread.
+fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
+    Some(unwind::threads(sample, lines).pop()?.frames)
+}

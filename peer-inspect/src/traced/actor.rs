@@ -1,0 +1,150 @@
+//! A common model for threads and tasks: their source location, what they wait for, and what they hold.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub(super) use crate::hang::WaitKind;
+use crate::hang::{Link, Party, State};
+use peer_base::diag::node_id::NodeId;
+use peer_base::diag::place;
+use peer_base::diag::stack_frame::StackFrame;
+
+/// Counts a node's threads and tasks, including running ones, by their value of [`Actor::spawned`].
+pub(super) type Spawned = BTreeMap<u64, usize>;
+
+/// A participant in the wait-for graph: a thread that runs user code, one branch of a task, or a library future that
+/// carries requests over a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Actor {
+    pub(super) is_thread: bool,
+    /// The function that the innermost user frame called, followed by the user frames, innermost first. Empty for a
+    /// library future.
+    pub(super) frames: Arc<[StackFrame]>,
+    /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is no other wait.
+    pub(super) waits: Vec<Wait>,
+    pub(super) holds: Vec<Holding>,
+    /// Whether the wait is wrapped in a timeout that will end it.
+    pub(super) has_timeout: bool,
+    /// Whether the actor is a request handler of an HTTP or gRPC server.
+    pub(super) is_handler: bool,
+    /// Whether the actor is a thread that is polling a task.
+    pub(super) is_in_runtime: bool,
+    /// Identifies the code that was spawned. The value is the same in all processes that run one executable. It is 0
+    /// for runtime threads and for remote functions.
+    pub(super) spawned: u64,
+    pub(super) progress: Progress,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Progress {
+    /// No progress was observed.
+    #[default]
+    None,
+    Moves,
+    /// The actor has run for a long time without waiting.
+    Spins,
+    /// The actor has not yielded to its runtime for a long time.
+    BlocksRuntime,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Wait {
+    pub(super) kind: WaitKind,
+    /// The awaited resource, if known. For a `JoinSet`, this is one of the tasks in the set.
+    pub(super) resource: Option<Resource>,
+}
+
+/// A resource in a node that one actor holds and another actor may wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Resource {
+    /// The address of a lock, a channel or a task.
+    Memory(u64),
+    /// The id of a thread that another thread may join.
+    Thread(u64),
+    /// The descriptor of a TCP connection or a listener.
+    Socket(u64),
+    /// An HTTP/2 request, identified by the address of its [`Holding::Multiplexer`] and its stream id.
+    Stream(u64, u64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Holding {
+    Sure(Resource),
+    /// This address was found on the thread's stack. It may be left over from an earlier call.
+    Guess(u64),
+    /// A message queued in the actor's channel holds this address, for example as the sender for a reply.
+    Queued(u64),
+    /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
+    Multiplexer(u64),
+    /// The actor holds the receiver of a channel with queued messages. `received` counts the messages received so far.
+    UnreadMessages {
+        received: u64,
+    },
+}
+
+impl Actor {
+    pub(super) fn kind(&self) -> &'static str {
+        if self.is_thread { "thread" } else { "task" }
+    }
+
+    /// Returns the most informative wait: the only one, or else the first that is contention for a resource.
+    pub(super) fn wait(&self) -> Option<Wait> {
+        match self.waits[..] {
+            [only] => Some(only),
+            _ => self.waits.iter().copied().find(|wait| wait.kind.is_contention()),
+        }
+    }
+
+    /// Returns the address of the lock, channel or task that the actor waits for.
+    pub(super) fn awaited_address(&self) -> Option<u64> {
+        if let Resource::Memory(address) = self.wait()?.resource? { Some(address) } else { None }
+    }
+
+    pub(super) fn waits_for(&self, kind: WaitKind) -> bool {
+        self.waits.iter().any(|wait| wait.kind == kind)
+    }
+
+    pub(super) fn is_contended(&self) -> bool {
+        self.wait().is_some_and(|wait| wait.kind.is_contention())
+    }
+
+    /// Returns whether the actor makes no progress and waits for something else while messages are queued in its
+    /// channel.
+    pub(super) fn leaves_messages(&self) -> bool {
+        let has_unread = self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }));
+        has_unread && self.progress == Progress::None && !self.waits_for(WaitKind::Message)
+    }
+
+    /// Returns whether the actor is waiting or blocking its runtime, with no observed progress.
+    pub(super) fn is_still(&self) -> bool {
+        matches!(self.progress, Progress::None | Progress::BlocksRuntime)
+    }
+
+    pub(super) fn state(&self) -> State {
+        match self.progress {
+            Progress::Spins => State::Spins,
+            Progress::BlocksRuntime => State::BlocksRuntime,
+            Progress::Moves => State::Moves,
+            Progress::None => State::Waits(self.wait().map(|wait| wait.kind)),
+        }
+    }
+
+    /// Converts the actor for a report. Returns `None` for a library future.
+    pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
+        let trace = place::trace(&self.frames)?;
+        Some(Party { node: node.clone(), is_thread: self.is_thread, trace, state: self.state(), link })
+    }
+
+    pub(super) fn is_in_block_on(&self) -> bool {
+        self.frames.first().is_some_and(|callee| callee.function.contains("block_on"))
+    }
+
+    pub(super) fn innermost(&self) -> Option<&StackFrame> {
+        self.frames.iter().find(|frame| frame.is_of_user())
+    }
+
+    /// Returns the resources that the actor is known to hold.
+    pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
+        self.holds.iter().filter_map(|held| if let Holding::Sure(resource) = held { Some(*resource) } else { None })
+    }
+}

@@ -1,0 +1,258 @@
+//! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to the actors that own
+//! the other end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use peer_base::diag::node_id::NodeId;
+
+use super::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
+use super::sockets::{Endpoint, Socket, Sockets};
+use crate::hang::{Link, WayOut};
+
+/// A snapshot of a node's actors and sockets.
+#[derive(Clone, Copy)]
+pub(super) struct NodeState<'a> {
+    pub(super) id: &'a NodeId,
+    pub(super) actors: &'a [Actor],
+    pub(super) sockets: &'a Sockets,
+}
+
+/// Identifies an actor by the index of its node and its index within that node.
+pub(super) type Id = (usize, usize);
+
+/// A cycle of actors that each wait for the next, each with its outgoing edge.
+type Ring = Vec<(Id, Edge)>;
+
+/// A resource that an actor can wait for, with the index of the resource's node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    Local(usize, Resource),
+    /// One end of a connection, or a listener. For HTTP/2, the last field selects a stream.
+    Endpoint(usize, Endpoint, Option<u64>),
+}
+
+/// An edge from a waiting actor to the resource whose holders can end the wait.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Edge {
+    pub(super) key: Key,
+    pub(super) link: Link,
+    /// For a connection, the waiter's end.
+    pub(super) from: Option<Endpoint>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Holder {
+    pub(super) id: Id,
+    pub(super) is_guess: bool,
+    /// Whether the holder only waits for more data on the connection. Such a holder does not owe an answer.
+    pub(super) is_reader: bool,
+}
+
+pub(super) struct Graph<'a> {
+    pub(super) nodes: &'a [NodeState<'a>],
+    /// Maps each connection end to its node's index, its socket, and whether the node has accepted the connection.
+    endpoints: BTreeMap<Endpoint, (usize, Socket, bool)>,
+    multiplexers: BTreeMap<(usize, u64), Endpoint>,
+    /// The holders of each resource, most likely first. There may be several, because a dropped guard can still be
+    /// visible in memory.
+    holders: BTreeMap<Key, Vec<Holder>>,
+    /// The first outgoing edge of each actor that has one.
+    waiters: BTreeMap<Id, Edge>,
+}
+
+impl<'a> Graph<'a> {
+    pub(super) fn of(nodes: &'a [NodeState<'a>]) -> Self {
+        let (endpoints, multiplexers, holders, waiters) = Default::default();
+        let mut graph = Self { nodes, endpoints, multiplexers, holders, waiters };
+        for (at, node) in nodes.iter().enumerate() {
+            let open = node.sockets.open.values().filter(|it| !it.is_listener).map(|socket| (socket, true));
+            let all = open.chain(node.sockets.unaccepted.iter().map(|socket| (socket, false)));
+            graph.endpoints.extend(all.map(|(socket, is_accepted)| (socket.endpoint, (at, *socket, is_accepted))));
+        }
+        for (id, actor) in graph.actors() {
+            for held in &actor.holds {
+                if let Holding::Multiplexer(address) = held
+                    && let Some((endpoint, _)) = actor.resources().find_map(|it| graph.endpoint(id.0, it))
+                {
+                    graph.multiplexers.insert((id.0, *address), endpoint);
+                }
+            }
+        }
+        let edges: Vec<_> = graph.actors().map(|(id, _)| (id, graph.edges(id))).collect();
+        graph.holders = edges.iter().flat_map(|(_, edges)| edges).map(|edge| (edge.key, Vec::new())).collect();
+        graph.waiters = edges.into_iter().filter_map(|(id, edges)| Some((id, *edges.first()?))).collect();
+        graph.actors().for_each(|(id, _)| graph.add_holder(id));
+        let mut holders = std::mem::take(&mut graph.holders);
+        holders.iter_mut().for_each(|(key, all)| all.sort_by_key(|holder| graph.order(*key, holder)));
+        Self { holders, ..graph }
+    }
+
+    pub(super) fn actors(&self) -> impl Iterator<Item = (Id, &'a Actor)> + use<'a> {
+        let of_node = |(node, state): (usize, &'a NodeState<'a>)| {
+            state.actors.iter().enumerate().map(move |(at, actor)| ((node, at), actor))
+        };
+        self.nodes.iter().enumerate().flat_map(of_node)
+    }
+
+    pub(super) fn actor(&self, (node, at): Id) -> &'a Actor {
+        &self.nodes[node].actors[at]
+    }
+
+    fn add_holder(&mut self, id: Id) {
+        let actor = self.actor(id);
+        // Ignore the reply sender that the task itself waits for: after sending a request, the task may still have a
+        // stale copy of it.
+        let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
+        for held in &actor.holds {
+            let (resource, is_guess) = match *held {
+                Holding::Sure(resource) if Some(resource) != own => (resource, false),
+                Holding::Queued(address) => (Resource::Memory(address), false),
+                Holding::Guess(address) => (Resource::Memory(address), true),
+                _ => continue,
+            };
+            let add = |all: &mut Vec<Holder>, is_reader| {
+                if all.last().is_none_or(|last| last.id != id) {
+                    all.push(Holder { id, is_guess, is_reader });
+                }
+            };
+            if let Some((endpoint, stream)) = self.endpoint(id.0, resource) {
+                let is_reader = self.is_reader(id, endpoint);
+                for stream in [stream, None] {
+                    add(self.holders.entry(Key::Endpoint(id.0, endpoint, stream)).or_default(), is_reader);
+                }
+            } else if let Some(all) = self.holders.get_mut(&Key::Local(id.0, resource)) {
+                add(all, false);
+            }
+        }
+    }
+
+    fn is_reader(&self, id: Id, endpoint: Endpoint) -> bool {
+        let actor = self.actor(id);
+        let mut resources = actor.waits.iter().filter_map(|wait| wait.resource).peekable();
+        // An actor that waits on a socket with unread data must be waiting to write, not to read.
+        resources.peek().is_some()
+            && resources.all(|it| self.endpoint(id.0, it).is_some_and(|(own, _)| own == endpoint))
+            && self.socket(endpoint).is_none_or(|socket| !socket.has_unread_data)
+    }
+
+    /// Returns the sort key that puts the most likely holder of a resource first.
+    fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
+        let (actor, edge) = (self.actor(holder.id), self.waiters.get(&holder.id));
+        let stream = actor.resources().find_map(|it| if let Resource::Stream(_, id) = it { Some(id) } else { None });
+        let is_connection = matches!(key, Key::Endpoint(..));
+        (
+            (holder.is_reader, actor.frames.is_empty(), edge.is_some_and(|edge| edge.key == key)),
+            // For a lock, prefer a holder that makes progress, since that explains the wait. For a connection, prefer
+            // the newest request, which is the one that failed.
+            (is_connection || actor.progress == Progress::None, std::cmp::Reverse(stream.filter(|_| is_connection))),
+            (holder.is_guess, !actor.is_contended(), edge.is_none(), actor.waits_for(WaitKind::Message)),
+        )
+    }
+
+    /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if there is one.
+    fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
+        match resource {
+            Resource::Socket(descriptor) => Some((self.nodes[node].sockets.open.get(&descriptor)?.endpoint, None)),
+            Resource::Stream(multiplexer, id) => Some((*self.multiplexers.get(&(node, multiplexer))?, Some(id))),
+            Resource::Memory(_) | Resource::Thread(_) => None,
+        }
+    }
+
+    /// Returns the socket for this connection end, if it belongs to a node.
+    pub(super) fn socket(&self, endpoint: Endpoint) -> Option<Socket> {
+        self.endpoints.get(&endpoint).map(|(_, socket, _)| *socket)
+    }
+
+    /// Returns the edge to the other end of a connection, if that end belongs to a node.
+    pub(super) fn across(&self, from: Endpoint, stream: Option<u64>) -> Option<Edge> {
+        let (node, socket, is_accepted) = *self.endpoints.get(&from.other())?;
+        let (key, link) = match is_accepted {
+            true => (Key::Endpoint(node, socket.endpoint, stream), Link::Connection),
+            false => (Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None), Link::Listener),
+        };
+        Some(Edge { key, link, from: Some(from) })
+    }
+
+    /// Returns an edge for each of the actor's waits that has a known target. Contention comes first, and I/O last.
+    pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
+        let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
+        waits.sort();
+        let edge = |(kind, resource)| match kind {
+            WaitKind::Io => self.endpoint(id.0, resource).and_then(|(from, stream)| self.across(from, stream)),
+            _ => Some(Edge { key: Key::Local(id.0, resource), link: Link::Holds(kind), from: None }),
+        };
+        waits.into_iter().filter_map(edge).collect()
+    }
+
+    pub(super) fn holders(&self, key: Key) -> &[Holder] {
+        self.holders.get(&key).map_or(&[], Vec::as_slice)
+    }
+
+    /// The actors whose first edge has this key.
+    pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = Id> {
+        self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
+    }
+
+    /// Returns all cycles, each with the event that could break it. Certain deadlocks come first.
+    pub(super) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
+        let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
+        for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
+            let stuck = self.stuck(tolerated);
+            for start in stuck.keys() {
+                let next = |(_, edge): &(Id, Edge)| {
+                    let holder = self.holders(edge.key).first()?.id;
+                    Some((holder, *stuck.get(&holder)?))
+                };
+                let walk = std::iter::successors(Some((*start, stuck[start])), next);
+                let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
+                let repeated = path.last().and_then(next);
+                if let Some(at) = path.iter().position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id)) {
+                    let cycle = path[at..].to_vec();
+                    cycles.extend((!self.has_idle_connection(&cycle)).then_some((cycle, tolerated)));
+                }
+            }
+        }
+        cycles
+    }
+
+    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. That is
+    /// no deadlock, because a pending request would show up as unread data.
+    fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
+        let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
+        let readers: BTreeSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
+        readers.iter().any(|end| readers.contains(&end.other()))
+    }
+
+    /// Returns the actors whose waits can never end. Ways out of a wait up to `tolerated` are ignored.
+    fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
+        let mut stuck = self.waiters.clone();
+        stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
+        // A resource may become free if one of its holders can continue. The actors that wait for that resource can
+        // then continue too.
+        let (mut next, mut behind) = (Vec::new(), BTreeMap::<Key, Vec<Key>>::new());
+        for key in stuck.values().map(|edge| edge.key).collect::<BTreeSet<_>>() {
+            let mut holders = self.holders(key).iter().filter(|holder| !holder.is_reader).peekable();
+            next.extend(holders.peek().is_none().then_some(key));
+            for holder in holders {
+                stuck.get(&holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+            }
+        }
+        let mut free = BTreeSet::new();
+        while let Some(key) = next.pop() {
+            free.insert(key);
+            next.extend(behind.remove(&key).unwrap_or_default());
+        }
+        stuck.retain(|_, edge| !free.contains(&edge.key));
+        stuck
+    }
+}
+
+/// Returns what could end an actor's wait, other than the resource of its first edge.
+fn way_out(actor: &Actor) -> Option<WayOut> {
+    let is_one = |wait: &Wait| *wait == actor.waits[0];
+    // Another task in a `JoinSet` may finish, and semaphore permits may be stored anywhere.
+    if !actor.waits.iter().all(is_one) || actor.waits_for(WaitKind::JoinAny) || actor.waits_for(WaitKind::Permit) {
+        return Some(WayOut::Other);
+    }
+    actor.has_timeout.then_some(WayOut::Timer)
+}

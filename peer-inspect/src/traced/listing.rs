@@ -1,0 +1,53 @@
+//! Lists all threads and tasks of a node, for its bundle.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use peer_base::diag::stack_frame::StackFrame;
+
+use super::actor::Actor;
+use super::inspect::Inspection;
+use crate::view::{NodeStacks, Stack};
+
+/// Groups identical actors, and lists the groups that have `marks` first.
+pub(super) fn stacks<'a>(
+    node: &Inspection,
+    actors: &[Actor],
+    marks: impl Fn(usize) -> &'a [&'static str],
+) -> Vec<Stack> {
+    // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without comparing
+    // strings.
+    let mut alike = BTreeMap::new();
+    for (at, actor) in actors.iter().enumerate().filter(|(_, actor)| !actor.frames.is_empty()) {
+        alike.entry((actor.frames.as_ptr(), marks(at))).or_insert((actor, 0)).1 += 1;
+    }
+    let mut groups = BTreeMap::new();
+    for ((_, marks), (actor, count)) in alike {
+        let stack = || Stack { kind: actor.kind(), count: 0, evidence: marks.to_vec(), frames: actor.frames.to_vec() };
+        let key = (std::cmp::Reverse(marks.len()), !actor.is_thread, &actor.frames, marks);
+        groups.entry(key).or_insert_with(stack).count += count;
+    }
+    let others = ["thread", "task"].into_iter().zip(node.others).filter(|(_, count)| *count > 0);
+    let others = others.map(|(kind, count)| Stack { kind, count, evidence: Vec::new(), frames: Vec::new() });
+    groups.into_values().chain(others).collect()
+}
+
+/// A frame as text.
+pub(super) fn line(StackFrame { function, location, .. }: &StackFrame) -> String {
+    format!("    {function}\n")
+        + &location.as_ref().map(|location| format!("      at {location}\n")).unwrap_or_default()
+}
+
+pub(super) fn text(NodeStacks { node, stacks, notes, copied, .. }: &NodeStacks) -> String {
+    let mut text = format!("{node}\n");
+    for Stack { kind, count, evidence, frames } in stacks {
+        let which = if *count == 1 { format!("a {kind}") } else { format!("{count} {kind}s") };
+        let why = if evidence.is_empty() { String::new() } else { format!(" ({})", evidence.join("; ")) };
+        let _ = match frames[..] {
+            [] => writeln!(text, "  {kind}s that run none of your code: {count}"),
+            _ => write!(text, "  {which}{why}:\n{}", frames.iter().map(line).collect::<String>()),
+        };
+    }
+    text.extend(notes.iter().chain(copied).map(|note| format!("  note: {note}\n")));
+    text
+}

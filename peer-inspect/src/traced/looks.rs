@@ -1,0 +1,217 @@
+//! Takes snapshots ("looks") of all nodes of a test while one of the test's requests is unanswered. A snapshot has the
+//! nodes' sockets and thread counters, and a heap copy of each node that would cancel the request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peer_base::util::setting;
+
+use super::budget;
+use super::connections::{RELATED, Seen, Tracked};
+use super::exchange::Status;
+use super::memory::Memory;
+use super::module::Module;
+use super::progress::Unchanged;
+use super::sockets::{Endpoint, Sockets};
+use crate::os::Inspected;
+
+/// How long a request must be unanswered before the first snapshot is taken.
+pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
+
+/// How long the snapshots for a request are kept after the request ends. A failed test may still be resolving its
+/// backtrace during that time.
+const KEPT: Duration = Duration::from_secs(5);
+
+/// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and at least `TIMES_COST`
+/// times the duration of the last snapshot.
+const PART_OF_AGE: u32 = 4;
+const TIMES_COST: u32 = 4;
+/// Caps the pause that is derived from a snapshot's duration. On a busy machine, a snapshot takes longer without
+/// costing more.
+const LONGEST_REST: Duration = Duration::from_millis(600);
+
+/// The maximum size of one node's heap copy, in bytes.
+const LIMIT: u64 = 64 << 20;
+
+/// The limit on the total size of all heap copies, in bytes, when copying for a request that may already have been
+/// answered.
+const IN_DOUBT: u64 = 12 << 20;
+
+/// Identifies a request by the test's end of the connection and the request's id on that connection.
+type RequestId = (Endpoint, u64);
+
+/// Copies of a node's memory, taken while a request was unanswered.
+#[derive(Clone)]
+pub(super) enum Earlier {
+    NoRoom,
+    /// The older and the newer copy. A task that is identical in both made no progress.
+    Twice([Arc<Memory>; 2]),
+}
+
+/// The state of the nodes in the last snapshot before a failure, keyed by process id.
+pub(super) struct Past {
+    pub(super) at: Instant,
+    pub(super) sockets: BTreeMap<u32, Sockets>,
+    pub(super) memories: BTreeMap<u32, Earlier>,
+}
+
+struct Look {
+    at: Instant,
+    reason: RequestId,
+    sockets: BTreeMap<u32, Sockets>,
+    /// The heap copy of each process, or `None` if it did not fit in the memory budget.
+    memories: BTreeMap<u32, Option<Arc<Memory>>>,
+}
+
+/// The snapshots of one test's nodes.
+#[derive(Default)]
+pub(super) struct Looks {
+    /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
+    looks: Vec<Look>,
+    /// `next` is when the next snapshot for the same request is due. `rested` is the earliest time of a snapshot for
+    /// any request.
+    next: Option<Instant>,
+    rested: Option<Instant>,
+    /// The requests that need no snapshot, because they were not sent to a node or have been answered.
+    ignored: BTreeSet<RequestId>,
+    pub(super) unchanged: Unchanged,
+}
+
+impl Looks {
+    /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads their current state.
+    pub(super) fn update(
+        &mut self,
+        pids: &[u32],
+        (connections, now): (&[Tracked], Instant),
+        read_again: impl Fn() -> (Vec<Tracked>, Instant),
+    ) {
+        let mut requests: Vec<_> = requests(connections).collect();
+        self.ignored.retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
+        let last = self.looks.last().and_then(|look| requests.iter().find(|(id, _)| *id == look.reason)).copied();
+        if last.is_some_and(|(_, seen)| seen.at + KEPT < now) {
+            self.looks.clear();
+        }
+        // If the client abandoned the last request, the failure that follows will need its snapshots. Do not let an
+        // older request replace them.
+        let abandoned = last.filter(|(_, seen)| seen.at < now && seen.request.status != Status::Answered);
+        let abandoned = abandoned.filter(|_| !self.looks.is_empty()).map(|(_, seen)| seen.request.sent_at);
+        requests.retain(|(id, seen)| {
+            let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
+            seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
+        });
+        // A single snapshot cannot show progress, so a request's second snapshot has priority and is taken without a
+        // pause.
+        let is_single = self.looks.len() % 2 == 1;
+        let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
+        requests
+            .sort_by_key(|(id, seen)| std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at)));
+        let mut sockets = None;
+        for (reason, seen) in requests {
+            let is_repeated = last.is_some_and(|(id, _)| id == reason);
+            let due = self.rested.max(self.next.filter(|_| is_repeated));
+            if !completes(reason) && due.is_some_and(|due| now < due) {
+                return;
+            }
+            let status = seen.request.status;
+            let may_copy = status != Status::Answered || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
+            let read = || Sockets::of_all(pids);
+            let server = may_copy.then(|| sockets.get_or_insert_with(read)).and_then(|all| server(all, reason.0));
+            let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?))) else {
+                self.ignored.insert(reason);
+                continue;
+            };
+            self.unchanged.update(pids.iter().copied());
+            let mut look = Look { at: now, reason, sockets, memories: BTreeMap::new() };
+            // Copy the node that received the request first, so that it has first claim on the memory budget.
+            for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
+                look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
+            }
+            let (connections, after) = read_again();
+            self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
+            // Keep the snapshot only if the request is still pending. Otherwise the server may have cancelled it during
+            // the copy.
+            if self::requests(&connections)
+                .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
+            {
+                self.next = Some(after + seen.age() / PART_OF_AGE);
+                self.add(look);
+            }
+            return;
+        }
+    }
+
+    fn add(&mut self, look: Look) {
+        let kept = match &self.looks[..] {
+            [.., last] if last.reason == look.reason => self.looks.len() - 1..self.looks.len(),
+            [first, second, ..] if first.reason == second.reason => 0..2,
+            _ => 0..0,
+        };
+        self.looks = self.looks.drain(kept).chain([look]).collect();
+    }
+
+    /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy does not fit in the
+    /// budget.
+    fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
+        let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
+        let earlier = self.looks.iter().rev().find_map(|look| look.memories.get(&pid)?.clone());
+        // Check the budget before `cancels_requests`, because loading the server's symbols also takes memory.
+        let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 { ceiling } else { budget::left(ceiling) };
+        if memory.size() > room.min(LIMIT) {
+            return Some(None);
+        }
+        if !cancels_requests(pid) {
+            return None;
+        }
+        let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
+            // Free memory by dropping all snapshots except the last one for this request, and then retry.
+            let last = self.looks.pop().filter(|last| last.reason == reason);
+            let has_freed = !std::mem::replace(&mut self.looks, last.into_iter().collect()).is_empty();
+            has_freed.then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref())).flatten()
+        });
+        Some(copy.map(Arc::new))
+    }
+
+    /// Returns the state of the nodes during an unanswered request, if that request lasted until shortly before
+    /// `failed_at`.
+    pub(super) fn past(&self, connections: &[Tracked], failed_at: Instant) -> Option<Past> {
+        let [older, newer] = self.looks.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
+        requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.until + RELATED)?;
+        let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
+            let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());
+            (*pid, both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())))
+        });
+        Some(Past { at: newer.at, sockets: newer.sockets.clone(), memories: memories.collect() })
+    }
+}
+
+/// The last request of each connection.
+fn requests(connections: &[Tracked]) -> impl Iterator<Item = (RequestId, Seen)> {
+    connections.iter().filter_map(|it| it.framed.map(|seen| ((it.endpoint, seen.request.id), seen)))
+}
+
+/// Returns the pid of the node that serves the other end of one of the test's connections.
+fn server(sockets: &BTreeMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
+    sockets.iter().find(|(_, sockets)| sockets.serves(own.other())).map(|(pid, _)| *pid)
+}
+
+/// Returns the limit on the total size of all heap copies when copying for a request with this status, or `None` if no
+/// copy is to be taken. `trace` is the server's `PEER_TRACE` setting.
+fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
+    match (status, trace) {
+        (_, Some(false)) | (Status::Answered, None) => None,
+        (_, Some(true)) | (Status::Unanswered, None) => Some(budget::TOTAL),
+        (Status::Unclear, None) => Some(IN_DOUBT),
+    }
+}
+
+/// The value of `PEER_TRACE` that a process was started with.
+fn trace_setting(pid: u32) -> Option<bool> {
+    let environment = Inspected(pid).environment().ok()?;
+    let value = environment.split(|byte| *byte == 0).find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
+    setting::switch(&String::from_utf8_lossy(value)).ok()
+}
+
+fn cancels_requests(pid: u32) -> bool {
+    Inspected(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
+}

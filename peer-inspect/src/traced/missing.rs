@@ -1,0 +1,81 @@
+//! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the same executable.
+
+use std::collections::BTreeMap;
+
+use super::actor::{Actor, Resource, Spawned};
+use super::graph::NodeState;
+use crate::hang::Missing;
+
+/// Returns the kinds of threads and tasks that one node has fewer of, while all other nodes have the same count. At
+/// least three nodes are needed to tell which one is unusual.
+pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
+    let mut all = Vec::new();
+    for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
+        let others: Vec<_> = siblings.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, it)| it).collect();
+        // Skip a node that runs something that no other node runs. It has a different role, such as leader among
+        // followers.
+        if background(node).keys().any(|spawned| others.iter().all(|(_, all)| !all.contains_key(spawned))) {
+            continue;
+        }
+        let (other, usual) = others[0];
+        for (spawned, actor) in background(other) {
+            let counts = [own, usual].map(|all| all.get(&spawned).copied().unwrap_or(0));
+            if counts[0] < counts[1] && others.iter().all(|(_, all)| all.get(&spawned) == Some(&counts[1])) {
+                all.extend(actor.party(other.id, None).map(|example| Missing {
+                    node: node.id.clone(),
+                    counts,
+                    example,
+                }));
+            }
+        }
+    }
+    all
+}
+
+/// Returns one actor of each kind that the node has spawned. Actors that serve clients are excluded, because they come
+/// and go.
+fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
+    let is_accepted = |resource| match resource {
+        Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))
+            .is_some_and(|it| !it.is_listener && node.sockets.listener(it.endpoint.local).is_some()),
+        _ => false,
+    };
+    let mut kinds: BTreeMap<_, _> = node.actors.iter().map(|actor| (actor.spawned, actor)).collect();
+    kinds.retain(|spawned, actor| *spawned != 0 && !actor.is_handler && !actor.resources().any(is_accepted));
+    kinds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::sockets::Sockets;
+    use super::*;
+    use peer_base::diag::node_id::NodeId;
+    use peer_base::diag::stack_frame::StackFrame;
+
+    /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
+    fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
+        let (id, sockets) = (NodeId::named("a"), Sockets::default());
+        let frames = || [StackFrame::at("kv::flush".into(), "src/kv.rs:1", "")].into();
+        let node = |all: &&[u64]| {
+            let actors: Vec<_> =
+                all.iter().map(|it| Actor { spawned: *it, frames: frames(), ..Actor::default() }).collect();
+            let counts: Spawned = all.iter().map(|it| (*it, all.iter().filter(|other| *other == it).count())).collect();
+            (actors, counts)
+        };
+        let nodes: Vec<_> = nodes.iter().map(node).collect();
+        let states: Vec<_> =
+            nodes.iter().map(|(actors, counts)| (NodeState { id: &id, actors, sockets: &sockets }, counts)).collect();
+        of(&states).iter().map(|missing| missing.counts).collect()
+    }
+
+    #[test]
+    fn a_task_is_missing_only_if_all_other_nodes_agree() {
+        assert_eq!(missing(&[&[7], &[], &[7]]), [[0, 1]]);
+        assert_eq!(missing(&[&[7, 7], &[7, 7], &[7]]), [[1, 2]]);
+        for nodes in
+            [&[&[7][..], &[], &[]][..], &[&[7], &[]], &[&[7], &[7], &[7]], &[&[7], &[], &[7, 7]], &[&[7], &[8], &[7]]]
+        {
+            assert!(missing(nodes).is_empty(), "{nodes:?}");
+        }
+    }
+}

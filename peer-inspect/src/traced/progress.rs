@@ -1,0 +1,220 @@
+//! Uses the kernel's counters to measure whether a thread waits, works or spins.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use peer_base::util::timeouts::{Deadline, PROGRESS};
+
+use super::actor::Progress;
+use crate::os::Inspected;
+
+/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more: a task that spins and
+/// yields is neither running nor scheduled while its thread polls for I/O, so a few samples can miss it.
+const ROUNDS: u32 = 10;
+const BUSY_ROUNDS: u32 = 40;
+/// The maximum number of threads that are checked to decide whether a node is busy.
+const BUSIEST: usize = 8;
+/// The maximum number of brief waits that a thread may have and still count as spinning.
+const BRIEF_WAITS: u64 = 16;
+/// The total time that sampling waits for one node to get CPU time.
+const STARVED: Duration = Duration::from_secs(2);
+
+/// Paces the sampling rounds of a node. Without pacing, all samples between two of the node's time slices on a loaded
+/// machine would be identical.
+pub(super) struct Pace {
+    pid: u32,
+    /// The threads with the most CPU time. A spinning task may migrate between them.
+    threads: Vec<u32>,
+    deadline: Deadline,
+    /// Whether some thread ran during a round and was still runnable afterwards.
+    was_busy: bool,
+    /// How many rounds have passed.
+    taken: u32,
+    /// The number of rounds in which no thread was runnable.
+    idle: u32,
+}
+
+impl Pace {
+    /// `has_runnable_task` marks a node as busy although no thread is runnable at this moment.
+    pub(super) fn new(pid: u32, tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
+        let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(pid, tid)?))).collect();
+        let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
+        all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.active)));
+        let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
+        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
+    }
+
+    /// Returns the number of sampling rounds in one watch.
+    pub(super) fn rounds(&self) -> u32 {
+        if self.threads.is_empty() { ROUNDS } else { BUSY_ROUNDS }
+    }
+
+    pub(super) fn taken(&self) -> u32 {
+        self.taken
+    }
+
+    /// Returns whether a task spins, given the number of rounds in which it was `running` and in which it was
+    /// `runnable` (running or scheduled). `is_alone` means that nothing else can have kept the task in the run queue.
+    pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
+        // On a loaded machine, a worker tends to be preempted just after it schedules the task and wakes another
+        // worker. In that case, every sample may find the task scheduled but not running.
+        let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
+        // Require few idle rounds: a task that pauses between pieces of work lets all threads sleep, and is not
+        // spinning.
+        self.was_busy && self.idle <= self.taken / 10 && is_polled && runnable > self.taken / 2
+    }
+
+    /// Waits until the next sample can differ from the last one.
+    #[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
+    pub(super) fn next_round(&mut self) {
+        let read = || self.threads.iter().map(|tid| Counters::of(self.pid, *tid));
+        let before: Vec<_> = read().collect();
+        loop {
+            std::thread::sleep(PROGRESS / self.rounds());
+            let pairs = before.iter().zip(read()).filter_map(|(before, now)| before.zip(now));
+            let runnable: Vec<_> = pairs.filter(|(_, now)| now.may_spin()).collect();
+            let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
+            if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
+                self.was_busy |= has_run;
+                (self.taken, self.idle) = (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
+                return;
+            }
+        }
+    }
+}
+
+/// For each thread id: the earliest counters since which the thread has begun no new wait, and its stack pointer if it
+/// is waiting.
+#[derive(Clone, Default)]
+pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
+
+impl Unchanged {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Reads the threads of these processes again.
+    pub(super) fn update(&mut self, pids: impl Iterator<Item = u32>) {
+        let oldest = |(pid, tid): (u32, u32)| {
+            let now = Counters::of(pid, tid)?;
+            let before = self.0.get(&tid).filter(|(it, _)| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
+            let new = || (now, Inspected(pid).blocked_call(tid).map(|call| call.stack_pointer));
+            Some((tid, before.copied().unwrap_or_else(new)))
+        };
+        self.0 = pids.flat_map(|pid| Inspected(pid).threads().map(move |tid| (pid, tid))).filter_map(oldest).collect();
+    }
+}
+
+/// The state of a node's threads immediately after their stacks were sampled.
+#[derive(Default)]
+pub(super) struct Baseline(BTreeMap<u32, History>);
+
+#[derive(Clone, Copy)]
+pub(super) struct History {
+    pub(super) counters: Counters,
+    /// For how long before the sample the thread is known to have begun no new wait.
+    pub(super) unchanged_for: Duration,
+    /// The thread's stack pointer, if it spent all of `unchanged_for` in a single wait.
+    pub(super) asleep_at: Option<u64>,
+}
+
+impl Baseline {
+    /// Reads the counters of a process's threads. `before` must have been updated just before the stacks were sampled,
+    /// because sampling counts as a wait.
+    pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
+        let history = |tid| {
+            let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
+            let unchanged_for = before.map(|(before, _)| before.time_until(counters)).unwrap_or_default();
+            Some((tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) }))
+        };
+        Self(Inspected(pid).threads().filter_map(history).collect())
+    }
+
+    pub(super) fn of(&self, tid: u32) -> Option<History> {
+        self.0.get(&tid).copied()
+    }
+}
+
+/// The counters of a thread at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Counters {
+    at: Instant,
+    is_runnable: bool,
+    /// The number of times that the thread has begun to wait (voluntary context switches).
+    waits: u64,
+    /// The thread's CPU time. Some kernels do not report it.
+    active: Option<Duration>,
+}
+
+impl Counters {
+    pub(super) fn of(pid: u32, tid: u32) -> Option<Self> {
+        let status = Inspected(pid).thread_status(tid).ok()?;
+        let value = |name| status.split_once(name)?.1.split_whitespace().next();
+        let active = Inspected(pid)
+            .thread_schedule(tid)
+            .ok()
+            .and_then(|text| text.split(' ').next()?.parse().ok())
+            .filter(|time| *time > 0)
+            .map(Duration::from_nanos);
+        let waits = value("\nvoluntary_ctxt_switches:")?.parse().ok()?;
+        Some(Self { at: Instant::now(), is_runnable: value("\nState:")? == "R", waits, active })
+    }
+
+    /// Returns whether the thread is runnable and has already used some CPU time.
+    fn may_spin(self) -> bool {
+        self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS / 8)
+    }
+
+    /// Returns whether the thread got CPU time between this reading and `later`. On a loaded machine, it may get none.
+    pub(super) fn ran(self, later: Self) -> bool {
+        later.waits > self.waits || self.active.zip(later.active).is_none_or(|(before, after)| after > before)
+    }
+
+    pub(super) fn time_until(self, later: Self) -> Duration {
+        later.at.saturating_duration_since(self.at)
+    }
+
+    /// Returns the thread's CPU time between this reading and `later`. If the kernel does not report CPU time, returns
+    /// the elapsed time.
+    pub(super) fn run_time_until(self, later: Self) -> Duration {
+        self.active.zip(later.active).map_or(self.time_until(later), |(before, after)| after.saturating_sub(before))
+    }
+
+    /// Classifies the thread's progress between this reading and `later`.
+    pub(super) fn until(self, later: Self) -> Progress {
+        let waits = later.waits.saturating_sub(self.waits);
+        // A spinning thread may still wait for the kernel occasionally, for example for a page while its memory is
+        // being read.
+        let is_busy =
+            waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
+        match later.is_runnable {
+            true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
+            // Allow one extra wait: a thread that was just traced may still have been returning to its interrupted
+            // wait.
+            false if waits <= u64::from(self.is_runnable) => Progress::None,
+            _ => Progress::Moves,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
+        let pace = |was_busy| Pace {
+            pid: 0,
+            threads: vec![0],
+            deadline: Deadline::at(None),
+            was_busy,
+            taken: BUSY_ROUNDS,
+            idle: 0,
+        };
+        assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
+        assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
+        assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));
+        assert!(!pace(true).shows_spin(3, 5, true));
+        assert!(!Pace { idle: 10, ..pace(true) }.shows_spin(30, 30, true));
+    }
+}

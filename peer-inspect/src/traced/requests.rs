@@ -1,0 +1,157 @@
+//! Finds the requests that the nodes had not answered when a test failed.
+
+use std::cmp::Reverse;
+use std::time::{Duration, Instant};
+
+use super::chains::{Chains, Followed};
+use super::connections::{Seen, Tracked};
+use super::exchange::Status;
+use super::graph::Edge;
+use super::sockets::{Endpoint, Sockets};
+use crate::hang::{Link, State};
+
+/// A request younger than this is not reported, because it may simply still be in progress.
+const YOUNGEST: Duration = Duration::from_millis(150);
+
+/// A request younger than this is reported only if its server is seen to be working on it.
+const SILENT: Duration = Duration::from_millis(450);
+
+/// The maximum number of connections whose wait chains are followed.
+const FOLLOWED: usize = 64;
+
+/// Whether a node's connections may carry HTTP/2 control frames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Framing {
+    Http2,
+    Plain,
+    Unknown,
+}
+
+/// The test's connections, and the context needed to decide whether their requests are unanswered.
+#[derive(Clone, Copy)]
+pub(super) struct Clients<'a> {
+    pub(super) connections: &'a [Tracked],
+    /// The framing of each node, by node index.
+    pub(super) framings: &'a [Framing],
+    pub(super) failed_at: Instant,
+    /// When the connections were read last.
+    pub(super) read_at: Instant,
+}
+
+/// An unanswered request, and the wait chain behind it.
+pub(super) struct Unanswered {
+    pub(super) node: usize,
+    pub(super) port: u16,
+    pub(super) waited: Option<Duration>,
+    pub(super) followed: Followed,
+}
+
+impl Clients<'_> {
+    /// The last request on a connection to a node.
+    pub(super) fn last_request(self, connection: &Tracked, node: usize, chains: Option<&Chains<'_>>) -> Option<Seen> {
+        // A server that uses hyper may also serve its own protocol, on connections that user code handles directly.
+        let is_users = chains.and_then(|it| Some((it.graph, it.graph.across(connection.endpoint, None)?))).is_some_and(
+            |(graph, edge)| {
+                let mut actors = graph.holders(edge.key).iter().map(|holder| graph.actor(holder.id)).peekable();
+                edge.link == Link::Connection
+                    && actors.peek().is_some()
+                    && actors.all(|actor| !actor.frames.is_empty() && !actor.is_handler)
+            },
+        );
+        match self.framings[node] {
+            Framing::Http2 if is_users => connection.plain,
+            Framing::Http2 => connection.framed,
+            Framing::Plain => connection.plain,
+            Framing::Unknown => [connection.framed?, connection.plain?].into_iter().min_by_key(|it| it.request.status),
+        }
+    }
+
+    /// Returns the unanswered requests, most relevant first. Requests that the test has abandoned come first, because
+    /// those still pending may belong to background clients. After that, newer requests come first, because older ones
+    /// may be subscriptions.
+    ///
+    /// If the test's connections show no unanswered request, returns the requests that are visible only on a server.
+    /// Their client may be another process, or may have given up before it was watched.
+    pub(super) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
+        let nodes = chains.graph.nodes;
+        let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
+            .filter_map(|connection| {
+                let node = server(nodes.iter().map(|node| node.sockets), connection.endpoint)?;
+                let seen = self.last_request(connection, node, Some(chains))?;
+                (seen.may_explain(self.failed_at) && seen.age() >= YOUNGEST).then_some((
+                    connection.endpoint,
+                    node,
+                    seen,
+                ))
+            })
+            .collect();
+        let is_open = |seen: &Seen| seen.at == self.read_at;
+        // Rank young pending requests last, because a busy test always has requests in progress.
+        let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
+        seen.sort_by_key(|(.., seen)| (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at)));
+        let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
+            let edge = chains.graph.across(own, None);
+            let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;
+            let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
+            let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
+            let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
+            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })
+        });
+        let of_test: Vec<_> = of_test.collect();
+        if of_test.is_empty() { self.neglected(chains) } else { of_test }
+    }
+
+    fn neglected(self, chains: &Chains<'_>) -> Vec<Unanswered> {
+        let (graph, mut all) = (chains.graph, Vec::new());
+        for (node, state) in graph.nodes.iter().enumerate() {
+            for socket in state.sockets.open.values().chain(&state.sockets.unaccepted) {
+                let client = socket.endpoint.other();
+                let own = self.connections.iter().rfind(|it| it.endpoint == client);
+                let last = own.and_then(|own| self.last_request(own, node, Some(chains)));
+                let may_wait = own.map_or(socket.is_hung_up && graph.socket(client).is_none(), |_| {
+                    last.is_some_and(|last| {
+                        last.request.status != Status::Answered || self.framings[node] == Framing::Http2
+                    })
+                });
+                let is_served = may_wait && state.sockets.listener(socket.endpoint.local).is_some();
+                let edge = graph.across(client, None).filter(|_| is_served && all.len() < FOLLOWED);
+                if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
+                    let followed = chains.behind_edge(edge);
+                    // A server that only writes to a subscriber also looks busy, so require further evidence.
+                    let is_idle = |state| matches!(state, State::Waits(Some(kind)) if kind.is_idle());
+                    let is_handler = followed.actors.first().is_some_and(|id| graph.actor(*id).is_handler);
+                    let owes = followed
+                        .chain
+                        .parties
+                        .first()
+                        .is_some_and(|party| party.state != State::Moves && !is_idle(party.state));
+                    if owes || is_handler || followed.actors.len() > 1 || socket.has_unread_data {
+                        all.push(Unanswered { node, port: socket.endpoint.local.port(), waited: None, followed });
+                    }
+                }
+            }
+        }
+        all
+    }
+}
+
+/// Returns whether the node at the other end of a connection is doing anything other than waiting for the next request
+/// on it.
+fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
+    let holders = chains.graph.holders(edge.key);
+    let has_users = holders.iter().any(|it| !chains.graph.actor(it.id).frames.is_empty());
+    edge.link == Link::Listener
+        || holders.iter().any(|it| chains.graph.actor(it.id).is_handler)
+        || has_users && !holders.iter().any(|it| it.is_reader)
+}
+
+/// Returns the index of the node that one of the test's connections leads to. The node may have closed its end.
+pub(super) fn server<'a>(nodes: impl Iterator<Item = &'a Sockets> + Clone, own: Endpoint) -> Option<usize> {
+    let mut listeners = nodes.clone().enumerate().filter(|(_, sockets)| sockets.listener(own.remote).is_some());
+    match (listeners.next(), listeners.next()) {
+        (Some((only, _)), None) => Some(only),
+        (None, _) => None,
+        // The nodes of a network may all listen on one port.
+        _ => nodes.into_iter().position(|sockets| sockets.serves(own.other())),
+    }
+}

@@ -1,0 +1,122 @@
+//! Copies the stacks of a process.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::thread;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::STOPPED;
+
+use crate::os::Inspected;
+use crate::os::crash_notice::CrashNotice;
+use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
+use crate::os::tracer;
+
+/// The maximum number of bytes copied from one stack, and from all stacks of a process.
+const STACK: usize = 256 << 10;
+const PROCESS: usize = 16 << 20;
+/// The page size, and the maximum number of pages by which the stack pointer may lie below the stack after an overflow.
+const PAGE: u64 = 4 << 10;
+const GUARD: u64 = 16;
+/// How far below the stack pointer a function may write.
+const RED_ZONE: u64 = 128;
+
+/// The threads of a process at one moment.
+pub struct Sample {
+    pub(super) threads: Vec<ThreadSample>,
+    /// The mappings of the process, as `/proc/PID/maps` lists them.
+    pub(super) maps: String,
+    /// The executable's path as listed in the mappings, and the open file. The path may no longer refer to that file.
+    pub(super) executable: (String, File),
+    /// The text of `/proc/PID/status`.
+    status: String,
+    /// Whether the tracer found the process stopped by a signal. `status` does not show this for a traced process.
+    was_stopped: bool,
+    /// Whether the process runs on this machine, so that its file paths are valid here.
+    pub(super) is_here: bool,
+}
+
+/// Samples several processes in parallel. The result is `None` for a process that cannot be traced, because it has
+/// exited or the kernel refuses.
+pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
+    /// Serializes sampling, because two tests may share a node and a thread can have only one tracer.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+    let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
+    let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
+    threads.into_iter().map(|thread| thread?.join().ok()?.ok()).collect()
+}
+
+impl Sample {
+    /// Samples a process that has copied the stacks of its threads itself.
+    pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
+        let maps = Inspected(pid).mappings()?;
+        threads.iter_mut().for_each(|thread| thread.trim(&maps));
+        let executable = (Inspected(pid).executable_name()?, Inspected(pid).executable()?);
+        let status = Inspected(pid).status()?;
+        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: true })
+    }
+
+    /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
+    /// as this one.
+    pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
+        let executable = (executable, Inspected::own().executable()?);
+        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
+    }
+
+    /// Samples the thread that crashes.
+    pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
+        // Reading the memory needs no tracing system call, which some containers forbid.
+        let memory = Inspected(pid).memory()?;
+        Self::copied(pid, vec![read_stack(&memory, Registers::at_crash(registers), STACK)])
+    }
+
+    /// Whether a signal such as SIGSTOP had stopped the process.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.was_stopped || self.status("State").is_some_and(|state| state.starts_with('T'))
+    }
+
+    /// Returns whether the stack of the sample's first thread has overflowed.
+    pub(super) fn has_overflowed(&self) -> bool {
+        let Some(thread) = self.threads.first() else { return false };
+        let readable = self.maps.lines().filter_map(|line| line.split_once(" rw")?.0.split_once('-'));
+        let mut ranges = readable
+            .filter_map(|(start, end)| Some(u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?));
+        !ranges.any(|range| range.contains(&thread.registers.sp.saturating_sub(RED_ZONE)))
+    }
+
+    /// Returns the value of a field in `/proc/PID/status`.
+    pub(super) fn status(&self, name: &str) -> Option<&str> {
+        self.status.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
+    }
+
+    fn traced(pid: u32) -> io::Result<Self> {
+        let memory = Inspected(pid).memory()?;
+        // Read the process state first, before tracing stops the threads.
+        let sample = Self::copied(pid, Vec::new())?;
+        let tids: Vec<u32> = Inspected(pid).threads().collect();
+        let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
+        if halt.threads.is_empty() && !sample.is_stopped() {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        let (size, was_stopped) = (STACK.min(PROCESS / halt.threads.len().max(1)), halt.was_stopped);
+        let copy = |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..read_stack(&memory, *at, size) };
+        let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
+        drop(halt);
+        threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
+        Ok(Self { threads, was_stopped, ..sample })
+    }
+}
+
+/// Copies at most `size` bytes of a thread's stack from the memory of its process.
+fn read_stack(memory: &File, registers: Registers, size: usize) -> ThreadSample {
+    let mut stack = vec![0; size];
+    // After a stack overflow, the stack pointer is below the lowest readable page.
+    let pages = (0..GUARD).map(|page| registers.sp.next_multiple_of(PAGE) + page * PAGE);
+    let mut starts = std::iter::once(registers.sp).chain(pages);
+    let read = starts.find_map(|start| Some((start, memory.read_at(&mut stack, start).ok()?)));
+    let (start, size) = read.unwrap_or_default();
+    stack.truncate(size);
+    ThreadSample { tid: None, registers, start, stack }
+}

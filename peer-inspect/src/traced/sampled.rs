@@ -1,0 +1,179 @@
+//! A snapshot of several nodes. Their stacks are unwound on first use.
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts;
+
+use super::connections::Tracked;
+use super::findings::Findings;
+use super::graph::NodeState;
+use super::inspect::Inspection;
+use super::looks::Past;
+use super::names::Lines;
+use super::progress::Baseline;
+use super::requests::{self, Clients, Framing};
+use super::sample::Sample;
+use super::thread::Thread;
+use super::{listing, missing, module, unanswered, unwind};
+use crate::hang::{Hang, Missing, State};
+use crate::view::{Connection, Functions, NodeStacks};
+
+pub(super) struct Node {
+    pub(super) id: NodeId,
+    /// The node's process id, if it runs on this machine.
+    pub(super) pid: Option<u32>,
+    pub(super) sample: Sample,
+    pub(super) baseline: Baseline,
+}
+
+/// The results of inspecting all nodes.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) hang: Hang,
+    pub(super) nodes: Vec<NodeStacks>,
+    pub(super) connections: Vec<Connection>,
+}
+
+#[derive(Default)]
+pub(super) struct Sampled {
+    pub(super) nodes: Vec<Node>,
+    threads: OnceLock<Vec<Vec<Thread>>>,
+    pub(super) found: OnceLock<Found>,
+}
+
+impl Sampled {
+    pub(super) fn new(nodes: Vec<Node>) -> Self {
+        Self { nodes, ..Self::default() }
+    }
+
+    /// Each node with its threads.
+    pub(super) fn threads(&self) -> impl Iterator<Item = (&Node, &[Thread])> {
+        let unwound = || self.nodes.iter().map(|node| unwind::threads(&node.sample, Lines::OfUser)).collect();
+        self.nodes.iter().zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
+    }
+
+    /// Inspects the nodes. They must still run.
+    pub(super) fn inspect(&self, failed_at: Instant, budget: Duration, functions: &Functions) {
+        let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
+        let (connections, read_at) =
+            if pids.is_empty() { (Vec::new(), failed_at) } else { unanswered::read_connections() };
+        // Fetch the earlier snapshots before the slow inspection, because they expire soon.
+        let past = unanswered::past(&pids, &connections, failed_at);
+        let all = self.side_by_side(past.as_ref(), budget);
+        let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
+        let clients = Clients { connections: &connections, framings: &framings, failed_at, read_at };
+        let state = |(node, it)| state(node, it, None);
+        let now: Vec<NodeState<'_>> = self.nodes.iter().zip(&all).map(state).collect();
+        let (mut findings, mut shown, mut age) = (Findings::of(&now, clients, functions), now.clone(), None);
+        if let Some(past) = past.as_ref().filter(|_| all.iter().any(|node| node.earlier.is_some())) {
+            let then: Vec<_> =
+                self.nodes.iter().zip(&all).map(|(node, it)| self::state(node, it, Some(past))).collect();
+            let mut earlier = Findings::of(&then, clients, functions);
+            if says_more(&earlier.hang, &findings.hang) {
+                age = Some(failed_at.saturating_duration_since(past.at));
+                date(&mut earlier.hang, &findings.hang, age);
+                (findings, shown) = (earlier, then);
+            }
+        }
+        let Findings { mut hang, marks } = findings;
+        hang.stopped = self.nodes.iter().filter(|node| node.sample.is_stopped()).map(|node| node.id.clone()).collect();
+        hang.missing = self.missing(&now, &all);
+        let view = |(at, (state, node)): (usize, (&NodeState<'_>, &Inspection))| {
+            let copied = age
+                .filter(|_| node.earlier.is_some())
+                .map(|age| format!("its tasks are shown as they were {} before the failure", timeouts::tenths(age)));
+            NodeStacks {
+                node: state.id.name.to_string(),
+                stacks: listing::stacks(node, state.actors, |actor| marks.get(&(at, actor)).map_or(&[], Vec::as_slice)),
+                is_rust: module::executable(&self.nodes[at].sample).is_some_and(|(module, _)| module.is_rust()),
+                notes: node.notes.iter().cloned().collect(),
+                copied,
+            }
+        };
+        let nodes = shown.iter().zip(&all).enumerate().map(view).collect();
+        self.found.get_or_init(|| Found { hang, nodes, connections: of_test(&now, clients) });
+    }
+
+    fn side_by_side(&self, past: Option<&Past>, budget: Duration) -> Vec<Inspection> {
+        thread::scope(|scope| {
+            let started = self.threads().map(|(node, threads)| {
+                let process = node.pid.map(|pid| (pid, &node.baseline));
+                let copies = past.and_then(|past| past.memories.get(&node.pid?));
+                let inspect = move || Inspection::of((&node.sample, process), threads, copies, budget);
+                (thread::Builder::new().name("peer-tasks".to_owned()).spawn_scoped(scope, inspect), inspect)
+            });
+            let started: Vec<_> = started.collect();
+            started
+                .into_iter()
+                .map(|(it, inspect)| {
+                    it.map_or_else(|_| inspect(), |it| it.join().unwrap_or_else(|_| Inspection::failed()))
+                })
+                .collect()
+        })
+    }
+
+    /// Finds missing threads and tasks by comparing nodes that run the same executable and were inspected completely.
+    fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
+        let mut executables = BTreeMap::<_, Vec<_>>::new();
+        for ((node, state), inspection) in self.nodes.iter().zip(states).zip(all) {
+            // Skip a node that runs no user code, because it has a different role.
+            if inspection.notes.is_empty() && !inspection.spawned.is_empty() {
+                executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
+            }
+        }
+        executables.values().flat_map(|siblings| missing::of(siblings)).collect()
+    }
+}
+
+/// Returns a node's current state, or its state in the `past` snapshot. Parts that the snapshot lacks are taken from
+/// the current state.
+fn state<'a>(node: &'a Node, inspection: &'a Inspection, past: Option<&'a Past>) -> NodeState<'a> {
+    let actors = inspection.earlier.as_ref().filter(|_| past.is_some()).unwrap_or(&inspection.actors);
+    let sockets = past.and_then(|past| past.sockets.get(&node.pid?)).unwrap_or(&inspection.sockets);
+    NodeState { id: &node.id, actors, sockets }
+}
+
+fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
+    match module::executable(&node.sample).filter(|_| !inspection.sockets.open.is_empty()) {
+        Some((module, _)) if module.has_hyper() => Framing::Http2,
+        Some((module, _)) if module.is_rust() && inspection.notes.is_empty() => Framing::Plain,
+        _ => Framing::Unknown,
+    }
+}
+
+/// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state. Returns
+/// false if using them would hide a current cycle or stall.
+fn says_more(earlier: &Hang, now: &Hang) -> bool {
+    let shown = |hang: &Hang| -> usize {
+        let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());
+        let is_held_up = hang.cycles.iter().any(|cycle| cycle.holds_up_request);
+        first.map(|party| if party.state == State::Moves { 1 } else { 2 }).sum::<usize>() + usize::from(is_held_up)
+    };
+    let hides = now.cycles.len() > earlier.cycles.len() || now.stalls.len() > earlier.stalls.len();
+    !hides && shown(earlier) > shown(now)
+}
+
+/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the current state.
+fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>) {
+    for request in &mut earlier.requests {
+        request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));
+    }
+    for cycle in &mut earlier.cycles {
+        cycle.age =
+            age.filter(|_| !now.cycles.iter().any(|it| cycle.members.iter().all(|member| it.members.contains(member))));
+    }
+}
+
+/// The connections of this process that lead to these nodes.
+fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Connection> {
+    let connection = |tracked @ Tracked { endpoint, seen, .. }| {
+        let node = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
+        let unanswered_since = clients.last_request(&tracked, node, None).and_then(|last| last.unanswered_since());
+        Some(Connection { node: nodes[node].id.clone(), port: endpoint.remote.port(), seen, unanswered_since })
+    };
+    clients.connections.iter().copied().filter_map(connection).collect()
+}

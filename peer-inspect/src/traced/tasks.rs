@@ -1,0 +1,231 @@
+//! Finds the tokio tasks in the memory of a process, and reads where they wait.
+//!
+//! A task begins with a header that points to a vtable, and the vtable contains the task's `poll` function. The debug
+//! information for that function gives the type of the future. The future of an async function is an enum with one
+//! variant for each `await`.
+
+mod awaits;
+mod entries;
+mod library;
+mod plan;
+mod source_code;
+mod types;
+mod variables;
+mod walk;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+
+use addr2line::gimli::{self, Operation};
+
+use entries::Entries;
+pub(super) use library::{BOUNDED_CHANNELS, PARKING_LOCKS};
+use library::{TaskLayout, Unreadable};
+use plan::{Plan, Plans, Role};
+use types::Types;
+use variables::Variable;
+use walk::{Interned, Walk};
+
+use super::actor::{Actor, Holding, Resource};
+use super::memory::Memory;
+use super::symbols::Symbols;
+use super::thread::{Call, Thread};
+use super::units::Units;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
+
+/// The maximum number of tasks that are read from one node.
+const TASKS: usize = 50_000;
+
+/// Cached type information about the tasks of one executable.
+pub(super) struct TaskTypes {
+    plans: Plans,
+    interned: Interned,
+    /// The local variables in scope, keyed by the file address at which a thread waits.
+    variables: BTreeMap<u64, Vec<Variable>>,
+    /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None` until a task of that
+    /// type is found.
+    layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
+}
+
+impl TaskTypes {
+    pub(super) fn of(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
+        let layouts = symbols.find(Some("tokio"), library::POLL).map(|poll| (poll, None)).collect();
+        Self {
+            plans: Plans::new(Types::of(Entries::of(units)), root),
+            interned: Interned::new(),
+            variables: BTreeMap::new(),
+            layouts,
+        }
+    }
+
+    fn layout(&mut self, poll: u64) -> Option<Result<TaskLayout, Unreadable>> {
+        Some(*self.layouts.get_mut(&poll)?.get_or_insert_with(|| TaskLayout::of(&mut self.plans.types, poll)))
+    }
+
+    /// Returns the layout of an arbitrary task, since all tasks have the same header. Tries the lowest addresses,
+    /// because user code comes first in an executable.
+    fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
+        let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
+        polls.iter().find_map(|poll| self.layout(*poll).filter(Result::is_ok)).or_else(|| self.layout(*polls.first()?))
+    }
+}
+
+/// A task, or the future that a thread runs with `block_on`.
+#[derive(Clone, Copy)]
+pub(super) struct Task {
+    pub(super) address: u64,
+    /// The offset of the task's state word. `None` for a future in `block_on`.
+    state: Option<u64>,
+    future: (u64, &'static Plan),
+}
+
+impl Task {
+    /// Returns an id for the task's type. The id is the address of the plan, which all tasks of one type share.
+    pub(super) fn spawned(self) -> u64 {
+        std::ptr::from_ref(self.future.1).addr() as u64
+    }
+}
+
+/// A task at one moment.
+#[derive(Default)]
+pub(super) struct TaskSample {
+    pub(super) is_running: bool,
+    pub(super) is_scheduled: bool,
+    /// The branches in which the task waits. For a running task, they show where it last waited.
+    pub(super) branches: Vec<Actor>,
+}
+
+/// Reads the tasks of one process.
+pub(super) struct Tasks<'a> {
+    pub(super) types: &'a Mutex<TaskTypes>,
+    pub(super) memory: &'a Memory,
+    /// The executable's address range in the process, starting at its load base.
+    pub(super) image: Range<u64>,
+}
+
+impl Tasks<'_> {
+    /// Searches the memory for tasks until `deadline`. Adds a note if tasks are missed for any reason other than the
+    /// deadline.
+    pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
+        let mut note = |why| {
+            notes.insert(String::from(match why {
+                Unreadable::NoTypes => "async tasks are missing: build the program with `debug = true`, `strip = false` and `split-debuginfo = \"off\"` in its cargo profile",
+                Unreadable::UnknownLayout => "async tasks are missing: `peer` does not know the layout of tasks in this build of tokio",
+            }));
+        };
+        let (mut tasks, mut vtables) = (Vec::new(), BTreeMap::new());
+        let Some(Ok(header)) = self.types.lock().header().map(|header| header.map_err(&mut note)) else { return tasks };
+        // Ignore whether the scan stopped early: the caller checks the deadline itself.
+        let _ = self.memory.scan(&mut |start, bytes| {
+            for (offset, vtable) in headers(bytes, &header, &self.image) {
+                let future = vtables.entry(vtable).or_insert_with(|| {
+                    let poll = self.memory.reader().word(vtable + header.poll)?.checked_sub(self.image.start)?;
+                    let mut types = self.types.lock();
+                    let (at, stage) = types.layout(poll)?.map_err(&mut note).ok()?.stage;
+                    Some((at, types.plans.of(stage, Role::Awaited)))
+                });
+                tasks.extend(future.map(|future| Task { address: start + offset, state: Some(header.state), future }));
+            }
+            if tasks.len() > TASKS || deadline.left().is_zero() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        });
+        if tasks.len() > TASKS {
+            tasks.truncate(TASKS);
+            notes.insert(format!("the list of tasks is cut short after {TASKS} tasks"));
+        }
+        tasks
+    }
+
+    /// Returns the future that a thread is running in `block_on`.
+    pub(super) fn blocked_on(&self, thread: &Thread) -> Option<Task> {
+        let mut calls = thread.calls.iter().filter(|call| call.function.contains("::block_on"));
+        let (address, of) = calls.find_map(|call| self.local(call, "Pin<&mut "))?;
+        Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
+    }
+
+    /// Reads the local pointer variable of `call` whose type name starts with `of_type`.
+    pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {
+        self.memory.reader().word(self.local(call, of_type)?.0)
+    }
+
+    /// Returns the resources held by the local variables of the user functions on a thread's stack.
+    pub(super) fn held_by(&self, thread: &Thread) -> Vec<Holding> {
+        let (TaskTypes { plans, interned, variables, .. }, base) = (&mut *self.types.lock(), self.image.start);
+        let mut all = Vec::new();
+        for call in thread.calls.iter().filter(|call| call.users_line.is_some() && self.image.contains(&call.address)) {
+            let found = || Variable::all(&mut plans.types.entries, call, base).unwrap_or_default();
+            for variable in variables.entry(call.address - base).or_insert_with(found) {
+                let mut memory = self.memory.reader();
+                if let Some(address) = variable.address(call, |at| memory.word(at)) {
+                    let plan = plans.of(variable.of, Role::Owned);
+                    let may_be_gone = variable.was_called && !library::survives_calls(plans.types.get(variable.of));
+                    let held = Walk::new(plans, interned, memory, base).holdings(plan, address);
+                    // Keep sockets even if the variable may have been consumed, because a closed descriptor matches no
+                    // connection.
+                    let is_socket = |held: &Holding| matches!(held, Holding::Sure(Resource::Socket(_)));
+                    all.extend(held.into_iter().filter(|held| !may_be_gone || is_socket(held)));
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the address and type of the local variable whose type name starts with `of_type`. In optimized code, few
+    /// variables have a fixed address.
+    fn local(&self, call: &Call, of_type: &str) -> Option<(u64, entries::Id)> {
+        let entries = &mut self.types.lock().plans.types.entries;
+        let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
+        let frame = call.registers[variables::frame_register(&function)?];
+        function.below(8, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]).into_iter().find_map(|local| {
+            let Operation::FrameOffset { offset } = local.operation(gimli::DW_AT_location)? else { return None };
+            let of = local.reference(gimli::DW_AT_type)?;
+            entries.get(of)?.name().starts_with(of_type).then_some((frame.wrapping_add_signed(offset), of))
+        })
+    }
+
+    pub(super) fn read(&self, task: Task) -> TaskSample {
+        let mut memory = self.memory.reader();
+        let state = task.state.map_or(Some(0), |state| memory.word(task.address + state));
+        let Some(state) = state.filter(|state| state & library::COMPLETE == 0) else { return TaskSample::default() };
+        let TaskTypes { plans, interned, .. } = &mut *self.types.lock();
+        let (offset, plan) = task.future;
+        let mut branches = Walk::new(plans, interned, memory, self.image.start).branches(plan, task.address + offset);
+        for branch in branches.iter_mut().filter(|branch| !branch.frames.is_empty()) {
+            // A `JoinHandle` waits for this address.
+            branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
+            branch.spawned = if plans.is_call(plan) { 0 } else { task.spawned() };
+        }
+        // A task that has yielded is on a list of its worker, but its state word does not mark it as scheduled.
+        let yields =
+            |branch: &Actor| branch.frames.first().is_some_and(|callee| callee.function.starts_with(library::YIELD));
+        let is_scheduled = state & library::NOTIFIED != 0 || branches.iter().any(yields);
+        TaskSample { is_running: state & library::RUNNING != 0, is_scheduled, branches }
+    }
+}
+
+/// Returns the offsets in `bytes` that look like the header of a live task, each with its vtable address.
+fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u64)> {
+    let word = |at: u64| bytes.get(at as usize..).and_then(<[u8]>::first_chunk).map_or(0, |it| u64::from_le_bytes(*it));
+    // This loop runs eight million times per GiB, in an unoptimized build. As a fast filter, it first compares a single
+    // byte: the most significant byte that the executable's addresses use.
+    let byte = u64::from(image.end.max(1).ilog2() / 8);
+    let [low, high] = [image.start, image.end].map(|address| address.to_le_bytes()[byte as usize]);
+    let (mut found, mut at, size) = (Vec::new(), layout.vtable + byte, bytes.len() as u64);
+    while at < size {
+        if low <= bytes[at as usize] && bytes[at as usize] <= high {
+            let (start, vtable) = (at - byte - layout.vtable, word(at - byte));
+            // The state word has flags in its low bits and a reference count above them. The range check rejects freed
+            // tasks, into which the allocator writes pointers.
+            let is_live = |state| state & library::COMPLETE == 0 && (8..1 << 32).contains(&state);
+            if image.contains(&vtable) && is_live(word(start + layout.state)) && word(start + layout.owner) != 0 {
+                found.push((start, vtable));
+            }
+        }
+        at += layout.alignment;
+    }
+    found
+}

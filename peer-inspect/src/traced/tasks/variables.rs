@@ -1,0 +1,77 @@
+//! Reads the local variables of a waiting thread. In optimized code, few variables have a fixed address.
+
+use std::fs;
+
+use addr2line::gimli::{self, Operation};
+
+use super::entries::{Entries, Entry, Id};
+use crate::traced::tasks::source_code::{self, Use};
+use crate::traced::thread::Call;
+
+/// The DWARF register numbers of the stack pointer and the frame pointer.
+const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
+
+/// A variable that is in scope where a function waits, and that the function has not dropped or moved.
+pub(super) struct Variable {
+    pub(super) of: Id,
+    /// Whether a method was called on the variable. Such a call may have consumed it, like a `commit` that takes
+    /// `self`.
+    pub(super) was_called: bool,
+    /// The base register of the variable's address, as an index into [`Call::registers`].
+    register: usize,
+    /// The first offset is added to the base register. For each further offset, the address so far is dereferenced and
+    /// the offset is added.
+    offsets: Vec<i64>,
+}
+
+impl Variable {
+    /// Returns the live variables of a call. `base` is the load base of the executable in the process.
+    pub(super) fn all(entries: &mut Entries, call: &Call, base: u64) -> Option<Vec<Self>> {
+        let (function, line) = (entries.at_address(call.start.checked_sub(base)?)?, call.users_line?);
+        let frame = frame_register(&function)?;
+        let in_scope = function.in_scope(call.address.checked_sub(base)?);
+        let (file, first_line) = entries.origin(function).declared().or_else(|| in_scope.first()?.declared())?;
+        // Read the source, because the debug information does not record whether a variable was moved.
+        let source = fs::read_to_string(file).ok()?;
+        let variable = |entry: &Entry| {
+            let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
+            let used = source_code::use_of(&source, entry.name(), declared + 1..=line.into());
+            Self::of(entry, frame)
+                .filter(|_| used != Use::Moved)
+                .map(|it| Self { was_called: used == Use::Called, ..it })
+        };
+        Some(in_scope.iter().filter_map(variable).collect())
+    }
+
+    fn of(entry: &Entry, frame: usize) -> Option<Self> {
+        let (mut register, mut offsets) = (frame, Vec::new());
+        for operation in entry.location()? {
+            match operation {
+                Operation::FrameOffset { offset } => offsets.push(offset),
+                Operation::RegisterOffset { register: based_on, offset, .. } => {
+                    register = REGISTERS.iter().position(|number| *number == based_on.0)?;
+                    offsets.push(offset);
+                }
+                Operation::Deref { .. } => offsets.push(0),
+                Operation::PlusConstant { value } => {
+                    *offsets.last_mut()? = offsets.last()?.checked_add_unsigned(value)?
+                }
+                _ => return None,
+            }
+        }
+        Some(Self { of: entry.reference(gimli::DW_AT_type)?, was_called: false, register, offsets })
+    }
+
+    /// Computes the variable's address in `call`. `word` reads the pointer at a given address.
+    pub(super) fn address(&self, call: &Call, mut word: impl FnMut(u64) -> Option<u64>) -> Option<u64> {
+        let (first, rest) = self.offsets.split_first()?;
+        let start = call.registers[self.register].wrapping_add_signed(*first);
+        rest.iter().try_fold(start, |at, offset| Some(word(at)?.wrapping_add_signed(*offset)))
+    }
+}
+
+/// Returns a function's frame base register, as an index into [`Call::registers`].
+pub(super) fn frame_register(function: &Entry) -> Option<usize> {
+    let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
+    REGISTERS.iter().position(|number| *number == register.0)
+}

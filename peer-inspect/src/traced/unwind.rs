@@ -1,0 +1,173 @@
+//! Unwinds a sampled stack, and symbolizes its frames.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use framehop::{
+    CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder, UnwinderNative,
+};
+use peer_base::diag::location::Location;
+use peer_base::diag::own_code;
+
+use super::module::{self, code};
+use super::names::Lines;
+use super::sample::Sample;
+use super::thread::{Call, Thread};
+use crate::os::stack_copy::ThreadSample;
+
+/// The maximum number of frames that are symbolized per stack. An overflowed stack has many more.
+const FRAMES: usize = 200;
+
+/// The functions in which tokio and this crate park idle threads.
+const PARKED: &[&str] = &["multi_thread::park::", "blocking::pool::Inner"];
+/// The modules and functions of `peer` in which its own idle threads wait.
+const OWN_PARKED: [&str; 7] = [
+    "node::lead",
+    "node::serve::serve_here",
+    "util::buffers::free_when_idle",
+    "os::linux::wakeups::Wakeups",
+    "protocol::link::",
+    // These paths occur in servers built with earlier releases of this crate.
+    "link::",
+    "node::halt",
+];
+
+/// The crates that appear on the stacks of parked threads.
+const LIBRARIES: [&str; 7] = ["std::", "core::", "alloc::", "tokio::", "mio::", "parking_lot", "rustix::"];
+
+/// A module loaded in a process: the address range of its code, its load base, and the module itself.
+type Loaded = (Range<u64>, u64, &'static module::Module);
+
+/// An unwinder for the code of a process.
+fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllocateDuringUnwind>, Vec<Loaded>) {
+    let (mut unwinder, mut modules) = (UnwinderNative::new(), Vec::new());
+    for mapping in code(&sample.maps) {
+        let Some(module) = mapping.module(sample) else { continue };
+        let Some(base) = mapping.base(module) else { continue };
+        let [text, eh_frame, eh_frame_hdr, got] =
+            [".text", ".eh_frame", ".eh_frame_hdr", ".got"].map(|name| module.section(name));
+        let sections = ExplicitModuleSectionInfo {
+            text_svma: text.as_ref().map(|(range, _)| range.clone()),
+            text: text.map(|(_, data)| data),
+            eh_frame_svma: eh_frame.as_ref().map(|(range, _)| range.clone()),
+            eh_frame: eh_frame.map(|(_, data)| data),
+            eh_frame_hdr_svma: eh_frame_hdr.as_ref().map(|(range, _)| range.clone()),
+            eh_frame_hdr: eh_frame_hdr.map(|(_, data)| data),
+            got_svma: got.map(|(range, _)| range),
+            ..ExplicitModuleSectionInfo::default()
+        };
+        unwinder.add_module(Module::new(mapping.path.to_owned(), mapping.start..mapping.end, base, sections));
+        modules.push((mapping.start..mapping.end, base, module));
+    }
+    (unwinder, modules)
+}
+
+/// Returns the return addresses of the sample's first thread, innermost first, each with the stack pointer after that
+/// return.
+pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
+    let Some(thread) = sample.threads.first() else { return Vec::new() };
+    let frames = addresses(thread, &unwinder(sample).0, &mut CacheNative::<_>::new());
+    // A caller's frame address is the last byte of its call instruction, so add 1 to get the return address.
+    frames.into_iter().skip(1).map(|(address, [sp, _])| (address + 1, sp)).collect()
+}
+
+/// Returns the threads of a process.
+pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
+    let ((unwinder, modules), mut cache) = (unwinder(sample), CacheNative::<_>::new());
+    let module = |address: u64| {
+        modules.iter().find(|(range, ..)| range.contains(&address)).map(|(_, base, module)| (*base, *module))
+    };
+    let mut symbols = HashMap::new();
+    let mut thread = |thread: &ThreadSample| {
+        let addresses = addresses(thread, &unwinder, &mut cache);
+        let calls = addresses.iter().filter_map(|&(address, registers)| {
+            let (base, module) = module(address)?;
+            let symbol =
+                symbols.entry(address).or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
+            let (start_in_file, function) = symbol.clone()?;
+            let start = start_in_file.wrapping_add(base);
+            Some(Call { function, start, address, start_in_file, users_line: None, registers })
+        });
+        let mut calls: Vec<Call> = calls.collect();
+        if lines == Lines::OfUser && is_parked(&calls) {
+            return Thread { tid: thread.tid, calls, ..Thread::default() };
+        }
+        let mut frames = Vec::new();
+        for (address, registers) in &addresses {
+            let Some((base, module)) = module(*address) else { continue };
+            let inlined = module.frames(address.wrapping_sub(base), lines);
+            if let Some(frame) = inlined.last().filter(|frame| frame.is_of_user())
+                && let Some(call) =
+                    calls.iter_mut().find(|call| (call.address, call.registers) == (*address, *registers))
+            {
+                call.users_line = frame.location.as_deref().and_then(Location::parse).map(|location| location.line);
+            }
+            frames.extend(inlined);
+        }
+        Thread {
+            tid: thread.tid,
+            frames,
+            stack_pointer: thread.start,
+            calls,
+            futex: thread.registers.futex,
+            words: words(&thread.stack).collect(),
+        }
+    };
+    sample.threads.iter().map(&mut thread).collect()
+}
+
+/// Whether the symbols alone show that a thread runs none of the user's code. That saves reading debug information.
+fn is_parked(calls: &[Call]) -> bool {
+    let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
+    // The optimizer may inline user code into these functions.
+    let runs = ["tokio::runtime::task::", "core::ops::function"];
+    let is_library = |call: &Call| {
+        !call.function.contains("::")
+            || own_code::starts_with(call.function.trim_start_matches(['<', '&']), "")
+            || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
+    };
+    let is_running = |call: &Call| has(call, &runs) || own_code::mentions(&call.function, "node::call");
+    let is_parked =
+        |call: &Call| has(call, PARKED) || OWN_PARKED.iter().any(|it| own_code::mentions(&call.function, it));
+    calls.iter().all(is_library) && calls.iter().take_while(|call| !is_running(call)).any(is_parked)
+}
+
+/// Unwinds a thread's stack. Returns the code address of each frame, innermost first, with its stack pointer and frame
+/// pointer.
+fn addresses<D: std::ops::Deref<Target = [u8]>>(
+    thread: &ThreadSample,
+    unwinder: &UnwinderNative<D, framehop::MayAllocateDuringUnwind>,
+    cache: &mut CacheNative<framehop::MayAllocateDuringUnwind>,
+) -> Vec<(u64, [u64; 2])> {
+    let registers = &thread.registers;
+    let mut read = |address: u64| {
+        let at = usize::try_from(address.checked_sub(thread.start).ok_or(())?).map_err(drop)?;
+        thread.stack.get(at..at + 8).and_then(|word| word.try_into().ok()).map(u64::from_ne_bytes).ok_or(())
+    };
+    let [first, second, third] = registers.unwind;
+    #[cfg(target_arch = "x86_64")]
+    let mut state = UnwindRegsNative::new(first, second, third);
+    // With pointer authentication, the upper 16 bits of a return address are a signature.
+    #[cfg(target_arch = "aarch64")]
+    let mut state =
+        UnwindRegsNative::new_with_ptr_auth_mask(framehop::aarch64::PtrAuthMask(u64::MAX >> 16), first, second, third);
+    let mut addresses = Vec::new();
+    let mut next = Some(FrameAddress::from_instruction_pointer(registers.pc));
+    while let Some(frame) = next.filter(|_| addresses.len() < FRAMES) {
+        #[cfg(target_arch = "x86_64")]
+        addresses.push((frame.address_for_lookup(), [state.sp(), state.bp()]));
+        #[cfg(target_arch = "aarch64")]
+        addresses.push((frame.address_for_lookup(), [state.sp(), state.fp()]));
+        // An error means that the stack ends here, or that the rest of it is unknown.
+        next = unwinder
+            .unwind_frame(frame, &mut state, cache, &mut read)
+            .ok()
+            .flatten()
+            .and_then(FrameAddress::from_return_address);
+    }
+    addresses
+}
+
+fn words(stack: &[u8]) -> impl Iterator<Item = u64> {
+    stack.chunks_exact(8).filter_map(|word| word.try_into().ok()).map(u64::from_ne_bytes)
+}

@@ -1,0 +1,293 @@
+//! The future that waits at a barrier. The scope decides who the participants are.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use peer_base::util::threads;
+use peer_base::util::timeouts::BARRIER;
+use peer_base::util::truncate;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::diag::error::{Break, Error, ErrorKind};
+
+/// The maximum length of a barrier name, in bytes. A name of this length fits within any frame limit.
+const LONGEST_NAME: usize = 256;
+
+/// Which participants must arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Members {
+    /// All nodes, and the origin if it takes part.
+    All,
+    /// All nodes, without the origin.
+    Nodes,
+    /// This number of arrivals, from any participants.
+    Count(u32),
+}
+
+/// A participant, as the scope identifies it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Who {
+    /// The process that calls [`BarrierGate::arrive`] directly.
+    Origin,
+    /// The name of a peer.
+    Node(Arc<str>),
+}
+
+impl Who {
+    pub fn is_node(&self, node: &str) -> bool {
+        matches!(self, Self::Node(name) if **name == *node)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Verdict {
+    Passed,
+    Broken(Broken),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Broken {
+    pub why: Break,
+    pub text: String,
+    pub hint: Option<String>,
+    /// The name of the node that went down, if that broke the barrier. `output` holds its last output.
+    pub node: Option<String>,
+    pub output: String,
+}
+
+impl Broken {
+    pub fn new(why: Break, text: impl Into<String>) -> Self {
+        Self { why, text: text.into(), hint: None, node: None, output: String::new() }
+    }
+
+    pub fn hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
+    fn error(self, name: &str) -> Error {
+        let Self { why, text, hint, node, output } = self;
+        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).output(output);
+        if let Some(hint) = hint {
+            error = error.hint(hint);
+        }
+        match node {
+            Some(node) => error.on(node),
+            None => error,
+        }
+    }
+}
+
+/// A callback that receives the verdict of a barrier wait.
+pub type AnswerFn = Box<dyn FnOnce(Verdict) + Send>;
+
+pub struct Arrival {
+    /// Identifies the arrival. The id is unique within the arriving process.
+    pub id: u64,
+    pub name: String,
+    pub members: Members,
+    pub timeout: Duration,
+    pub answer: AnswerFn,
+}
+
+pub trait BarrierGate: Send + Sync {
+    /// Registers the arrival of `who`. The callback `arrival.answer` receives the verdict.
+    fn arrive(&self, who: Who, arrival: Arrival);
+
+    fn withdraw(&self, who: &Who, id: u64);
+}
+
+/// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is first polled.
+///
+/// [`peer::barrier`](crate::barrier) and [`Peer::barrier`](crate::Peer::barrier) create this future. It waits up to 30
+/// s, unless [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
+///
+/// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin
+/// and all nodes of the scope that are running or booting. So the barrier also waits for a node that starts while
+/// others wait. [`parties`](Self::parties) and [`among_nodes`](Self::among_nodes) change who takes part. All
+/// participants must use the same setting, and each counts once.
+///
+/// # Errors
+/// `is_barrier` is true for every error. All waiting participants get the same error at once, and the barrier name can
+/// then be used again. The wait fails if:
+/// - a participant goes down (`down_reason`), even by [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart);
+/// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and what the missing
+///   participants are doing;
+/// - the participants disagree on who takes part. The error shows the setting of each;
+/// - the scope ends (`is_noconnection`).
+///
+/// An arrival fails without affecting the others if the caller already waits at this barrier, if there is no other
+/// participant, or if the caller is not a participant.
+///
+/// ```
+/// # use std::time::Duration;
+/// use peer::prelude::*;
+/// #[remote]
+/// async fn load(rows: u32) -> Result<(), String> {
+///     // .. loads, and then
+///     peer::barrier("loaded").await.map_err(|error| error.to_string())
+/// }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peers = [peer::start(()).await?, peer::start(()).await?];
+/// let calls = peers.each_ref().map(|peer| tokio::spawn(peer.call(load, (1_000,))));
+/// let loaded: peer::Barrier = peer::barrier("loaded");
+/// loaded.timeout(Duration::from_secs(10)).await?; // both have loaded
+/// for call in calls {
+///     assert_eq!(call.await??, Ok(()));
+/// }
+/// # for peer in peers { peer.stop().await?; } Ok(()) }
+/// ```
+#[must_use = "a barrier does nothing until it is awaited"]
+pub struct Barrier {
+    name: String,
+    members: Members,
+    timeout: Duration,
+    state: WaitState,
+}
+
+enum WaitState {
+    Failed(Option<Error>),
+    Before(Arc<dyn BarrierGate>),
+    Waiting { gate: Arc<dyn BarrierGate>, id: u64, verdict: oneshot::Receiver<Verdict> },
+    Done,
+}
+
+impl Barrier {
+    #[doc(hidden)]
+    pub fn new(name: &str, gate: Result<Arc<dyn BarrierGate>, Error>) -> Self {
+        let state = match gate.and_then(|gate| check(name).map(|()| gate)) {
+            Ok(gate) => WaitState::Before(gate),
+            Err(error) => WaitState::Failed(Some(error)),
+        };
+        Self { name: name.to_owned(), members: Members::All, timeout: BARRIER, state }
+    }
+
+    /// Sets the time limit, measured from the arrival. It can be [`UNLIMITED`](crate::UNLIMITED). As soon as one
+    /// participant times out, the wait fails for all participants.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Makes the barrier open after `parties` arrivals. The arrivals may come from a subset of the nodes, or from
+    /// several tasks in one node. A node that goes down breaks the barrier only if it had already arrived.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// async fn elected() -> Result<(), String> {
+    ///     peer::barrier("elected").parties(2).await.map_err(|error| error.to_string())
+    /// }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let [leader, _other] = [peer::start(()).await?, peer::start(()).await?];
+    /// leader.cast(elected, ());
+    /// peer::barrier("elected").parties(2).await?; // the leader and this process
+    /// # leader.stop().await?; _other.stop().await?; Ok(()) }
+    /// ```
+    pub fn parties(mut self, parties: usize) -> Self {
+        // Saturating is harmless, because there cannot be more than `u32::MAX` participants.
+        self.members = Members::Count(u32::try_from(parties).unwrap_or(u32::MAX));
+        if parties == 0 {
+            let what = "`.parties(0)`: no participant would ever arrive";
+            self.state = WaitState::Failed(Some(Error::new(ErrorKind::BadOption, operation(&self.name), what)));
+        }
+        self
+    }
+
+    /// Makes the barrier open when all nodes have arrived, without waiting for the origin. This is the default in a
+    /// group, where several tests may share the nodes.
+    pub fn among_nodes(mut self) -> Self {
+        self.members = Members::Nodes;
+        self
+    }
+
+    /// Arrives at the barrier, and blocks the calling thread until the wait ends. Use this method in functions that are
+    /// not `async`. In a test, it would block the test's runtime.
+    ///
+    /// # Errors
+    /// The same as when the barrier is awaited.
+    pub fn wait(self) -> Result<(), Error> {
+        threads::block_on(self)
+    }
+
+    /// Registers the arrival at the gate, and returns the gate and the arrival id.
+    fn arrive(&mut self, answer: AnswerFn) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
+        static NEXT: AtomicU64 = AtomicU64::new(1);
+        let again = || Error::new(ErrorKind::Io, operation(&self.name), "it was polled after completion");
+        match std::mem::replace(&mut self.state, WaitState::Done) {
+            WaitState::Before(gate) => {
+                let id = NEXT.fetch_add(1, Ordering::Relaxed);
+                let (name, members, timeout) = (self.name.clone(), self.members, self.timeout);
+                gate.arrive(Who::Origin, Arrival { id, name, members, timeout, answer });
+                Ok((gate, id))
+            }
+            WaitState::Failed(error) => Err(error.unwrap_or_else(again)),
+            WaitState::Waiting { .. } | WaitState::Done => Err(again()),
+        }
+    }
+
+    fn finish(&self, verdict: Option<Verdict>) -> Result<(), Error> {
+        match verdict {
+            Some(Verdict::Passed) => Ok(()),
+            Some(Verdict::Broken(broken)) => Err(broken.error(&self.name)),
+            None => Err(Broken::new(Break::Ended, "its scope has ended").error(&self.name)),
+        }
+    }
+}
+
+fn operation(name: &str) -> String {
+    format!("barrier `{name}`")
+}
+
+/// Checks the name of a barrier.
+pub fn check(name: &str) -> Result<(), Error> {
+    let problem = match name.len() {
+        0 => "a barrier needs a name",
+        length if length > LONGEST_NAME => "the name of a barrier must not exceed 256 bytes",
+        _ => return Ok(()),
+    };
+    let short = truncate::start(name, LONGEST_NAME);
+    Err(Error::new(ErrorKind::BadOption, operation(short), problem))
+}
+
+impl Future for Barrier {
+    type Output = Result<(), Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = &mut *self;
+        if !matches!(this.state, WaitState::Waiting { .. }) {
+            let (answer, verdict) = oneshot::channel();
+            // Sending fails only if the `Barrier` future was dropped.
+            let (gate, id) = this.arrive(Box::new(move |passed| drop(answer.send(passed))))?;
+            this.state = WaitState::Waiting { gate, id, verdict };
+        }
+        let WaitState::Waiting { verdict, .. } = &mut this.state else { return Poll::Pending };
+        let Poll::Ready(verdict) = Pin::new(verdict).poll(cx) else { return Poll::Pending };
+        this.state = WaitState::Done;
+        Poll::Ready(this.finish(verdict.ok()))
+    }
+}
+
+impl Drop for Barrier {
+    fn drop(&mut self) {
+        if let WaitState::Waiting { gate, id, .. } = &self.state {
+            gate.withdraw(&Who::Origin, *id);
+        }
+    }
+}
+
+impl fmt::Debug for Barrier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, members, timeout, .. } = self;
+        f.debug_struct("Barrier")
+            .field("name", name)
+            .field("members", members)
+            .field("timeout", timeout)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,98 @@
+//! Encodes serde values as payloads, in one of three encodings. The message header says which one.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::term;
+
+mod reader;
+mod writer;
+
+use reader::Reader;
+use writer::Writer;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Encoding {
+    /// Used between identical builds. The format is not self-describing, so both sides must use the same type.
+    Postcard,
+    /// Used between different builds. The format is self-describing, so decoding a value as the wrong type fails.
+    MessagePack,
+    /// Erlang's external term format, used with Erlang nodes.
+    Term,
+}
+
+impl Encoding {
+    /// Appends `value` to `out`; an error leaves `out` unchanged.
+    pub fn append<T: Serialize + ?Sized>(self, value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+        match self {
+            Self::Postcard => to_postcard(value, out),
+            Self::MessagePack => to_message_pack(value, out),
+            Self::Term => term::append(value, out),
+        }
+    }
+
+    /// Decodes `bytes`, which must hold one value and nothing else.
+    pub fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, String> {
+        match self {
+            Self::Postcard => from_postcard(bytes),
+            Self::MessagePack => from_message_pack(bytes),
+            Self::Term => term::decode(bytes),
+        }
+    }
+}
+
+// Callers that know the encoding use the functions below directly, so that their types are compiled for that encoding
+// only.
+
+pub(crate) fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    let before = out.len();
+    value.serialize(&mut Writer::new(out)).map_err(|error| {
+        out.truncate(before);
+        error.to_string()
+    })
+}
+
+/// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding cannot fail.
+pub fn encoded<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
+    let mut out = Vec::new();
+    // Encoding our own types into memory cannot fail.
+    to_postcard(value, &mut out).unwrap_or_else(|error| unreachable!("a type of this crate: {error}"));
+    out
+}
+
+pub fn to_message_pack<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+    let before = out.len();
+    value.serialize(&mut rmp_serde::Serializer::new(&mut *out).with_struct_map()).map_err(|error| {
+        out.truncate(before);
+        error.to_string()
+    })
+}
+
+pub fn from_postcard<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String> {
+    let value = take(&mut bytes)?;
+    whole(value, bytes)
+}
+
+/// Decodes a postcard value from the start of `bytes`, and advances `bytes` past it.
+pub fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
+    let mut reader = Reader::new(bytes);
+    let value = T::deserialize(&mut reader).map_err(|error| error.to_string())?;
+    *bytes = reader.rest().map_err(|error| error.to_string())?;
+    Ok(value)
+}
+
+pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String> {
+    let value = T::deserialize(&mut rmp_serde::Deserializer::new(&mut bytes)).map_err(|error| error.to_string())?;
+    whole(value, bytes)
+}
+
+/// Whether `bytes` encode the `Err` variant of a `Result`, in postcard or MessagePack. For most results, checking the
+/// first byte is enough.
+pub fn is_err<T>(bytes: &[u8]) -> bool {
+    (bytes.starts_with(&[1]) || bytes.starts_with(b"\x81\xa3Err"))
+        && std::any::type_name::<T>().starts_with("core::result::Result<")
+}
+
+pub(crate) fn whole<T>(value: T, rest: &[u8]) -> Result<T, String> {
+    if rest.is_empty() { Ok(value) } else { Err(format!("{} extra bytes follow the value", rest.len())) }
+}

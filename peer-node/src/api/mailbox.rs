@@ -1,0 +1,286 @@
+//! Mailboxes: named receivers of typed messages, and the addresses they can be reached by.
+
+use std::collections::{HashMap, VecDeque};
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{CALL, Deadline};
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
+
+use crate::api::codec::Encoding;
+use crate::diag::error::{Error, ErrorKind};
+
+mod address;
+#[cfg(feature = "erlang")]
+mod pid;
+
+pub(crate) use address::ROOT;
+pub use address::Target;
+pub use address::{Address, Recipient};
+
+/// The maximum number of messages queued in one mailbox. In a full mailbox, each new message replaces the oldest one,
+/// and a console note reports this.
+const ROOM: usize = 65_536;
+/// The maximum total payload size of the messages queued in one mailbox, in bytes.
+const BYTES: usize = 256 << 20;
+
+#[derive(Clone, Debug)]
+pub struct Message {
+    pub to: Target,
+    pub type_name: String,
+    pub encoding: Encoding,
+    pub payload: Vec<u8>,
+}
+
+impl Message {
+    /// Encodes `message` for the target `to`. The error says why the message cannot be encoded.
+    pub fn new<M: Serialize + ?Sized>(to: Target, encoding: Encoding, message: &M) -> Result<Self, String> {
+        let mut payload = Vec::new();
+        encoding.append(message, &mut payload)?;
+        let type_name = owned_name(std::any::type_name::<M>());
+        Ok(Self { to, type_name, encoding, payload })
+    }
+}
+
+/// The name of the type that the receiver gets for a value of type `name`. References, strings and slices arrive as
+/// owned types.
+fn owned_name(name: &str) -> String {
+    let name = name.trim_start_matches('&');
+    match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        Some(item) if !item.contains(';') => format!("alloc::vec::Vec<{item}>"),
+        None if name == "str" => "alloc::string::String".to_owned(),
+        _ => name.to_owned(),
+    }
+}
+
+/// The random id that identifies this process in mailbox addresses.
+pub(crate) fn home() -> u128 {
+    static HOME: OnceLock<u128> = OnceLock::new();
+    *HOME.get_or_init(|| UnwrapErr(SysRng).random::<u128>())
+}
+
+/// The mailboxes of one scope or node, by name.
+#[derive(Debug)]
+pub struct Mailboxes {
+    id: u64,
+    /// The build id of this executable.
+    build: u128,
+    table: Mutex<QueueTable>,
+}
+
+#[derive(Debug, Default)]
+struct QueueTable {
+    queues: HashMap<String, Arc<Queue>>,
+    /// The reason why all mailboxes were closed, if they were. Mailboxes that are opened later are closed, too.
+    closed: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    waiting: Mutex<WaitingMessages>,
+    arrived: Notify,
+}
+
+#[derive(Debug, Default)]
+struct WaitingMessages {
+    messages: VecDeque<Message>,
+    /// Whether the mailbox was ever opened.
+    opened: bool,
+    bytes: usize,
+    dropped: u64,
+    closed: Option<String>,
+}
+
+impl Queue {
+    /// Waits for the next message. Returns `Err` with the reason if the mailbox is closed and empty, and `None` after
+    /// `timeout`.
+    async fn next(&self, timeout: Duration) -> Option<Result<Message, String>> {
+        io_thread::within(Deadline::of_user(timeout), async {
+            loop {
+                let arrived = self.arrived.notified();
+                {
+                    let mut waiting = self.waiting.lock();
+                    if let Some(message) = waiting.messages.pop_front() {
+                        waiting.bytes -= message.payload.len();
+                        if !waiting.messages.is_empty() {
+                            self.arrived.notify_one();
+                        }
+                        return Ok(message);
+                    }
+                    if let Some(why) = &waiting.closed {
+                        return Err(why.clone());
+                    }
+                }
+                arrived.await;
+            }
+        })
+        .await
+    }
+}
+
+impl Mailboxes {
+    pub fn new(build: u128) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(ROOT + 1);
+        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), build, table: Mutex::default() }
+    }
+
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn queue(&self, name: &str) -> Arc<Queue> {
+        let mut table = self.table.lock();
+        let QueueTable { queues, closed } = &mut *table;
+        let queue = queues.entry(name.to_owned()).or_default();
+        queue.waiting.lock().closed.clone_from(closed);
+        Arc::clone(queue)
+    }
+
+    /// Opens the mailbox `name`, with the messages that have already arrived.
+    pub fn open<T>(&self, name: &str) -> Mailbox<T> {
+        let queue = self.queue(name);
+        queue.waiting.lock().opened = true;
+        Mailbox {
+            address: Address {
+                home: home(),
+                build: self.build,
+                table: self.id,
+                name: name.to_owned(),
+                of: PhantomData,
+            },
+            queue,
+        }
+    }
+
+    /// Puts `message` into its mailbox. The error is a console note, which says that a message was dropped, or that the
+    /// mailbox is not open yet.
+    pub(crate) fn put(&self, message: Message) -> Result<(), String> {
+        let name = message.to.name().to_owned();
+        // Ranks may send to each other before all have opened their mailboxes, so an early message to the root scope's
+        // mailboxes causes no console note.
+        let may_be_early = matches!(message.to, Target::Address { table: ROOT, .. });
+        let queue = self.queue(&name);
+        let mut waiting = queue.waiting.lock();
+        if let Some(why) = &waiting.closed {
+            return Err(format!("dropped a message for mailbox `{name}`: {why}"));
+        }
+        waiting.bytes += message.payload.len();
+        let before = waiting.dropped;
+        while (waiting.messages.len() >= ROOM || waiting.bytes > BYTES)
+            && let Some(oldest) = waiting.messages.pop_front()
+        {
+            waiting.bytes -= oldest.payload.len();
+            waiting.dropped += 1;
+        }
+        let first_dropped = before == 0 && waiting.dropped > 0;
+        waiting.messages.push_back(message);
+        let first_unclaimed = !may_be_early && !waiting.opened && waiting.messages.len() == 1;
+        let waits = waiting.messages.len();
+        drop(waiting);
+        queue.arrived.notify_one();
+        if first_dropped {
+            Err(format!(
+                "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message \
+                replaces the oldest"
+            ))
+        } else if first_unclaimed {
+            Err(format!("a message waits in mailbox `{name}`, which is not open yet"))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn close(&self, why: &str) {
+        let mut table = self.table.lock();
+        table.closed = Some(why.to_owned());
+        for queue in table.queues.values() {
+            queue.waiting.lock().closed = Some(why.to_owned());
+            queue.arrived.notify_waiters();
+            queue.arrived.notify_one();
+        }
+    }
+}
+
+/// A named receiver of messages of type `T`.
+///
+/// All `Mailbox` values with the same name in the same scope receive from the same queue. A message stays in the queue
+/// until it is received, even if it arrives before the mailbox is opened.
+///
+/// ```
+/// use peer::prelude::*;
+/// #[remote]
+/// fn greet(to: peer::Address<String>) { to.send(&"hello".to_owned()); }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let replies = mailbox::<String>("replies");
+/// let peer = peer::start(()).await?;
+/// peer.call(greet, (replies.address(),)).await?;
+/// assert_eq!(replies.recv().await?, "hello");
+/// # peer.stop().await?; Ok(()) }
+/// ```
+pub struct Mailbox<T> {
+    queue: Arc<Queue>,
+    address: Address<T>,
+}
+
+impl<T> Mailbox<T> {
+    /// Returns the name of the mailbox.
+    pub fn name(&self) -> &str {
+        &self.address.name
+    }
+
+    /// Returns the address of this mailbox. Pass the address to any node in a call or a message, and that node can send
+    /// to the mailbox.
+    pub fn address(&self) -> Address<T> {
+        self.address.clone()
+    }
+}
+
+impl<T: DeserializeOwned> Mailbox<T> {
+    /// Waits for the next message, at most 5 s.
+    ///
+    /// # Errors
+    /// `is_timeout` if no message arrived in time; `is_noconnection` if the scope of the mailbox has ended; `is_codec`
+    /// if the message is not a `T`. The `is_codec` error names both types, and only the mismatched message is lost.
+    pub async fn recv(&self) -> Result<T, Error> {
+        self.recv_within(CALL).await
+    }
+
+    /// Waits for the next message, at most `timeout`, which can be [`UNLIMITED`](crate::UNLIMITED).
+    ///
+    /// # Errors
+    /// The same as [`recv`](Self::recv).
+    pub async fn recv_within(&self, timeout: Duration) -> Result<T, Error> {
+        let operation = format!("receiving from mailbox `{}`", self.name());
+        match self.queue.next(timeout).await {
+            None => Err(Error::timeout(operation, timeout, "message")),
+            Some(Err(why)) => Err(Error::new(ErrorKind::NoConnection(None), operation, why)),
+            Some(Ok(message)) => {
+                let wanted = std::any::type_name::<T>();
+                let mismatch = |problem: &str| {
+                    let what = format!("the message is a `{}`, not a `{wanted}` ({problem})", message.type_name);
+                    Error::new(ErrorKind::Codec, operation.clone(), what)
+                };
+                if message.encoding == Encoding::Postcard && message.type_name != wanted {
+                    return Err(mismatch("it was sent as another type"));
+                }
+                message.encoding.decode(&message.payload).map_err(|problem| mismatch(&problem))
+            }
+        }
+    }
+}
+
+impl<T> fmt::Debug for Mailbox<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Mailbox").field("name", &self.address.name).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,48 @@
+//! Erlang pids as recipients, and pids that stand for mailboxes.
+
+use peer_base::util::mutex::Mutex;
+
+use super::address::{Address, Recipient, Target};
+use crate::term::{Atom, Pid, Term};
+
+/// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in this list.
+static PIDS: Mutex<Vec<Target>> = Mutex::new(Vec::new());
+
+impl Target {
+    /// Converts a term from an Erlang node to a recipient. A pid that stands for a mailbox becomes that mailbox.
+    pub fn of(term: Term) -> Self {
+        match &term {
+            Term::Pid(pid) if pid.creation == 0 => {
+                PIDS.lock().get(pid.id as usize).cloned().unwrap_or(Self::Term(term))
+            }
+            _ => Self::Term(term),
+        }
+    }
+}
+
+impl<T> Address<T> {
+    /// Returns a pid for this mailbox, so that Erlang code can send to it. An Erlang node that is not distributed must
+    /// send through its group leader: `group_leader() ! {message, Pid, Message}`.
+    ///
+    /// ```
+    /// let inbox = peer::mailbox::<peer::erlang::Term>("inbox");
+    /// assert_eq!(inbox.address().pid(), inbox.address().pid());
+    /// ```
+    pub fn pid(&self) -> Pid {
+        let target = self.target();
+        let mut pids = PIDS.lock();
+        let at = pids.iter().position(|known| *known == target).unwrap_or_else(|| {
+            pids.push(target);
+            pids.len() - 1
+        });
+        let id = u32::try_from(at).unwrap_or(u32::MAX);
+        Pid { node: Atom::new("nonode@nohost"), id, serial: 0, creation: 0 }
+    }
+}
+
+/// Makes a process on an Erlang node the recipient.
+impl From<Pid> for Recipient {
+    fn from(pid: Pid) -> Self {
+        Self(Target::Term(Term::Pid(pid)))
+    }
+}

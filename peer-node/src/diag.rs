@@ -1,0 +1,5 @@
+//! Errors, test failures and panics.
+
+pub mod error;
+pub mod failure;
+pub mod panic;

@@ -1,0 +1,406 @@
+//! The error type of all operations. Its text is meant for people, and programs should use its methods.
+
+use std::fmt;
+use std::time::Duration;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::sanitize;
+use peer_base::util::timeouts;
+use serde::{Deserialize, Serialize};
+
+use crate::diag::panic::RemotePanic;
+
+#[cfg_attr(not(feature = "erlang"), path = "error/exception/none.rs")]
+mod exception;
+
+pub use exception::{Class, Exception};
+
+/// The error of every operation of this crate.
+///
+/// The error text names the operation and the node, says what happened and, if known, what to do about it. The text
+/// ends with the node's last output, with colours removed and other control characters escaped. The methods distinguish
+/// OTP's `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// let error = peer.apply::<u64, _>("nobody", "home", ()).await.unwrap_err();
+/// assert!(error.is_undef());
+/// assert!(error.to_string().contains("nobody::home"));
+/// # peer.stop().await?; Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Error(Box<Repr>);
+
+#[derive(Clone)]
+struct Repr {
+    kind: ErrorKind,
+    operation: Operation,
+    node: Option<String>,
+    what: String,
+    /// The advice to set a longer time limit. It is displayed before `hint`.
+    timeout_hint: Option<&'static str>,
+    hint: Option<String>,
+    output: Option<String>,
+}
+
+/// The operation that failed.
+#[derive(Clone)]
+pub enum Operation {
+    /// The start of a peer.
+    Start,
+    /// Any other operation, such as "call to `suite::sum`".
+    Named(String),
+}
+
+impl<T: Into<String>> From<T> for Operation {
+    fn from(name: T) -> Self {
+        Self::Named(name.into())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum ErrorKind {
+    Timeout,
+    Panic(RemotePanic),
+    /// The function returned an error.
+    Returned,
+    /// An Erlang function raised an exception.
+    Raised(Box<Exception>),
+    Undef,
+    BadArg,
+    BadOption,
+    NameInUse,
+    /// The requested release of OTP is not installed.
+    NotAvailable,
+    /// The node is not connected: it is booting, stopping, or down for this reason.
+    NoConnection(Option<Reason>),
+    /// The control process has ended, so there is nothing left to stop or to call.
+    NoProcess(Option<Reason>),
+    BootFailed {
+        /// Why the process went down, if it was spawned at all.
+        reason: Option<Reason>,
+        /// Whether the same start may succeed a moment later.
+        is_infrastructure: bool,
+    },
+    /// A message or a reply exceeds the limit of the connection.
+    TooLarge,
+    /// A value that could not be encoded or decoded.
+    Codec,
+    NoScope,
+    Barrier(Break),
+    Io,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Break {
+    /// The participants disagree on who takes part, or the caller is not a participant.
+    Refused,
+    Down(Reason),
+    TimedOut,
+    Ended,
+}
+
+impl Error {
+    /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what happened.
+    #[doc(hidden)]
+    pub fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
+        let (operation, what) = (operation.into(), what.into());
+        Self(Box::new(Repr { kind, operation, node: None, what, timeout_hint: None, hint: None, output: None }))
+    }
+
+    /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
+    #[doc(hidden)]
+    pub fn option(option: &str, value: impl fmt::Display, problem: impl fmt::Display) -> Self {
+        Self::bad_option(format!("invalid option `{option}: {value}`: {problem}"))
+    }
+
+    /// Creates the error of start options that cannot work. `what` says why.
+    #[doc(hidden)]
+    pub fn bad_option(what: String) -> Self {
+        Self::new(ErrorKind::BadOption, Operation::Start, what)
+    }
+
+    #[doc(hidden)]
+    pub fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
+        let what = format!("no {waited_for} within {}", timeouts::display(limit));
+        Self::new(ErrorKind::Timeout, operation, what)
+    }
+
+    /// Adds the advice to set a longer limit.
+    #[doc(hidden)]
+    pub fn timeout_hint(mut self, hint: &'static str) -> Self {
+        self.0.timeout_hint = Some(hint);
+        self
+    }
+
+    /// Removes the advice to set a longer limit, for a report that knows why the node does not answer.
+    #[doc(hidden)]
+    pub fn without_timeout_hint(mut self) -> Self {
+        self.0.timeout_hint = None;
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn on(mut self, node: impl Into<String>) -> Self {
+        self.0.node = Some(node.into());
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.0.hint = Some(hint.into());
+        self
+    }
+
+    #[doc(hidden)]
+    pub fn output(mut self, tail: String) -> Self {
+        self.0.output = (!tail.is_empty()).then_some(tail);
+        self
+    }
+
+    /// Whether a boot failed because of a resource shortage or a time-out, so that the same start may succeed a moment
+    /// later.
+    #[doc(hidden)]
+    pub fn is_infrastructure(&self) -> bool {
+        matches!(&self.0.kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
+    }
+
+    /// Removes the last output of the node, for a report that shows it elsewhere.
+    #[doc(hidden)]
+    pub fn without_output(mut self) -> Self {
+        self.0.output = None;
+        self
+    }
+}
+
+impl Error {
+    /// Whether the operation took too long: a call, a boot, a wait for a message or at a barrier. OTP's `timeout`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # use std::time::Duration;
+    /// #[remote]
+    /// async fn never() { std::future::pending().await }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// let error = peer.call(never, ()).timeout(Duration::from_millis(10)).await.unwrap_err();
+    /// assert!(error.is_timeout());
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_timeout(&self) -> bool {
+        match &self.0.kind {
+            ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
+            ErrorKind::BootFailed { reason, .. } => *reason == Some(Reason::BootTimeout),
+            _ => false,
+        }
+    }
+
+    /// Whether the remote function panicked; [`panic`](Self::panic) has the details. In OTP, `call/4,5` raises the
+    /// exception.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn elect() { panic!("no quorum") }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// let error = peer.call(elect, ()).await.unwrap_err();
+    /// assert!(error.is_panic() && error.to_string().contains("no quorum"));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_panic(&self) -> bool {
+        self.panic().is_some()
+    }
+
+    /// Returns the panic of the remote function, or `None` for any other error.
+    pub fn panic(&self) -> Option<&RemotePanic> {
+        match &self.0.kind {
+            ErrorKind::Panic(panic) => Some(panic),
+            _ => None,
+        }
+    }
+
+    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The text shows that error,
+    /// its causes, and the source location of the `?` in the function.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn port(text: String) -> peer::Result<u16> { Ok(text.parse()?) }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// assert_eq!(peer.call(port, ("80".to_owned(),)).await?, 80);
+    /// let error = peer.call(port, ("http".to_owned(),)).await.unwrap_err();
+    /// assert!(error.is_returned() && error.to_string().contains("invalid digit"));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn is_returned(&self) -> bool {
+        self.0.kind == ErrorKind::Returned
+    }
+
+    /// Returns the exception that a function on an Erlang node raised, or `None` for any other error.
+    #[cfg(feature = "erlang")]
+    pub fn exception(&self) -> Option<&Exception> {
+        match &self.0.kind {
+            ErrorKind::Raised(exception) => Some(exception),
+            _ => None,
+        }
+    }
+
+    fn is_erlang_error(&self, reason: &str) -> bool {
+        matches!(&self.0.kind, ErrorKind::Raised(exception) if exception.is_error(reason))
+    }
+
+    /// Whether the node does not have the function. OTP's `undef`.
+    pub fn is_undef(&self) -> bool {
+        self.0.kind == ErrorKind::Undef || self.is_erlang_error("undef")
+    }
+
+    /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
+    pub fn is_badarg(&self) -> bool {
+        self.0.kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
+    }
+
+    /// Whether a start option was invalid; the text names the option and the value. Also true if an operation needs an
+    /// option that the peer was started without.
+    pub fn is_bad_option(&self) -> bool {
+        self.0.kind == ErrorKind::BadOption
+    }
+
+    /// Whether the requested name is already in use by another node.
+    pub fn is_name_in_use(&self) -> bool {
+        self.0.kind == ErrorKind::NameInUse
+    }
+
+    /// Whether the [`release`](crate::StartOptions::release) of OTP is not installed. Common Test's `not_available`.
+    pub fn is_not_available(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NotAvailable)
+    }
+
+    /// Whether the node was not connected, because it was booting, stopping or down. OTP's `noconnection`. Also true if
+    /// a wait at a mailbox or a barrier failed because the scope ended.
+    pub fn is_noconnection(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended))
+    }
+
+    /// Whether the peer had already been stopped, or had ended. OTP's `noproc`.
+    pub fn is_noproc(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::NoProcess(_))
+    }
+
+    /// Whether the peer could not boot. OTP's `boot_failed`. If the peer's process was spawned,
+    /// [`down_reason`](Self::down_reason) returns the reason.
+    ///
+    /// ```
+    /// # use peer::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// let error = peer::start(StartOptions::new().exec(("sh", ["-c", "exit 3"]))).await.unwrap_err();
+    /// assert!(error.is_boot_failed());
+    /// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
+    /// # }
+    /// ```
+    pub fn is_boot_failed(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::BootFailed { .. })
+    }
+
+    /// Whether a message exceeded the limit of the connection, [`frame_limit`](crate::StartOptions::frame_limit).
+    pub fn is_too_large(&self) -> bool {
+        self.0.kind == ErrorKind::TooLarge
+    }
+
+    /// Whether a value could not be encoded or decoded: an argument, a result or a message.
+    pub fn is_codec(&self) -> bool {
+        self.0.kind == ErrorKind::Codec
+    }
+
+    /// Whether the thread had no scope, or its scope had ended.
+    pub fn is_noscope(&self) -> bool {
+        self.0.kind == ErrorKind::NoScope
+    }
+
+    /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the wait timed out
+    /// ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants disagreed.
+    pub fn is_barrier(&self) -> bool {
+        matches!(self.0.kind, ErrorKind::Barrier(_))
+    }
+
+    /// Returns why the node is down, if the operation failed for that reason.
+    ///
+    /// See [`node::halt`](crate::node::halt) for an example.
+    pub fn down_reason(&self) -> Option<&Reason> {
+        match &self.0.kind {
+            ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {
+                reason.as_ref()
+            }
+            ErrorKind::Barrier(Break::Down(reason)) => Some(reason),
+            _ => None,
+        }
+    }
+
+    /// Returns the full name of the node, `name@host`, if the error concerns one.
+    pub fn node(&self) -> Option<&str> {
+        self.0.node.as_deref()
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Repr { kind, operation, node, what, timeout_hint, hint, output, .. } = &*self.0;
+        let what = match kind {
+            ErrorKind::Panic(panic) => &panic.to_string(),
+            ErrorKind::Raised(exception) => &exception.to_string(),
+            _ => what,
+        };
+        match (operation, node) {
+            (Operation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
+            (Operation::Start, None) => f.write_str("starting a peer")?,
+            (Operation::Named(name), Some(node)) => write!(f, "{} on node `{node}`", sanitize::text(name))?,
+            (Operation::Named(name), None) => f.write_str(&sanitize::text(name))?,
+        }
+        write!(f, " failed: {}", sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  "))?;
+        let hints: Vec<&str> = timeout_hint.iter().copied().chain(hint.as_deref()).collect();
+        if !hints.is_empty() {
+            write!(f, "\n  help: {}", hints.join("\n"))?;
+        }
+        if let Some(output) = output {
+            f.write_str("\n  last output of the node:")?;
+            for line in sanitize::for_job(&sanitize::text(output)).lines() {
+                write!(f, "\n    | {line}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+// Prints the text of `Display`, since `unwrap` and a test's `Result` use `Debug`.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Error {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_start_names_its_node_as_the_peer() {
+        let text = |operation: Operation| Error::new(ErrorKind::Io, operation, "no").on("kv@host").to_string();
+        assert_eq!(text(Operation::Start), "starting peer `kv@host` failed: no");
+        assert_eq!(text("waiting for a peer".into()), "waiting for a peer on node `kv@host` failed: no");
+        assert_eq!(Error::bad_option("no".to_owned()).to_string(), "starting a peer failed: no");
+    }
+
+    #[test]
+    fn a_time_out_can_lose_its_hint() {
+        let error = Error::timeout("a call", Duration::from_secs(5), "reply").timeout_hint("wait longer");
+        assert_eq!(error.clone().without_timeout_hint().to_string(), "a call failed: no reply within 5s");
+        let error = error.hint("check the address");
+        assert!(error.to_string().ends_with("5s\n  help: wait longer\ncheck the address"));
+        assert!(error.without_timeout_hint().to_string().ends_with("5s\n  help: check the address"));
+    }
+}

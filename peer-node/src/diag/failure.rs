@@ -1,0 +1,113 @@
+//! The failure of a test: any error, with the source location of the `?` that returned it.
+
+use std::error::Error as StdError;
+use std::fmt;
+use std::panic::Location;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
+
+/// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
+/// `?`.
+///
+/// `Failure` does not implement `std::error::Error`, so that every type that does can be converted to it.
+///
+/// ```
+/// fn parse() -> peer::Result<u32> {
+///     Ok("seven".parse::<u32>()?)
+/// }
+/// let failure = parse().unwrap_err();
+/// assert!(failure.to_string().contains("invalid digit"));
+/// assert!(failure.location().to_string().contains(".rs:"));
+/// ```
+pub struct Failure {
+    error: Box<dyn StdError + Send + Sync>,
+    location: &'static Location<'static>,
+    at: SystemTime,
+}
+
+/// Whether this process has created a [`Failure`].
+static MADE: AtomicBool = AtomicBool::new(false);
+
+static OBSERVER: OnceLock<fn()> = OnceLock::new();
+
+/// Receives each failure that is formatted with `Debug`, as libtest does with the error that a test returns.
+static READER: OnceLock<fn(&Failure)> = OnceLock::new();
+
+/// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call has an effect.
+pub fn read_when_printed(reader: fn(&Failure)) {
+    let _ = READER.set(reader);
+}
+
+pub fn has_been_made() -> bool {
+    MADE.load(Ordering::Relaxed)
+}
+
+/// The result of a test or a remote function. Operations of this crate return [`Error`](crate::Error) instead.
+///
+/// ```
+/// fn checked() -> peer::Result { Ok(()) }
+/// assert!(checked().is_ok());
+/// ```
+pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
+
+impl Failure {
+    /// Returns the source location of the `?` that created this failure.
+    pub fn location(&self) -> &'static Location<'static> {
+        self.location
+    }
+
+    /// Replaces the source location. Async functions use this to record their caller, because `#[track_caller]` does
+    /// not work for them.
+    #[doc(hidden)]
+    pub fn located(self, location: &'static Location<'static>) -> Self {
+        Self { location, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn at(&self) -> SystemTime {
+        self.at
+    }
+
+    /// Returns the error that `?` converted.
+    pub fn error(&self) -> &(dyn StdError + Send + Sync + 'static) {
+        &*self.error
+    }
+}
+
+/// Notifies the failure observer. Runs on the thread that panics or returns an error with `?`, before that thread drops
+/// any values.
+pub fn met() {
+    if let Some(observer) = OBSERVER.get() {
+        observer();
+    }
+}
+
+/// Sets the observer of all later failures. Only the first call has an effect.
+pub fn observe(observer: fn()) {
+    let _ = OBSERVER.set(observer);
+}
+
+impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
+    #[track_caller]
+    fn from(error: E) -> Self {
+        MADE.store(true, Ordering::Relaxed);
+        met();
+        Self { error: error.into(), location: Location::caller(), at: SystemTime::now() }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.error)?;
+        let mut causes = std::iter::successors(self.error.source(), |&error| error.source());
+        causes.try_for_each(|error| write!(f, "\n  caused by: {error}"))
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        READER.get().into_iter().for_each(|reader| reader(self));
+        write!(f, "{self}\n  at {}", self.location)
+    }
+}

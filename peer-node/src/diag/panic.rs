@@ -1,0 +1,22 @@
+//! The panics of this process: message, location and backtrace.
+//!
+//! The hook records a panic on the thread that panics. However, the panic may be caught on another thread, because a
+//! task may move there before the call ends. So the records are shared by the whole process, and are looked up by their
+//! message.
+
+mod aborting;
+mod frames;
+mod hook;
+mod list;
+mod payload;
+mod remote;
+
+pub use aborting::{ABORTING, IN_CLEANUP};
+pub use frames::Frames;
+pub(crate) use hook::finish_printing;
+pub use hook::last;
+pub use hook::{BACKTRACE_OF, PanicOutput, Record, backtrace, have_happened, is_caught, record_panics, when_and_where};
+pub use list::{LIST, Listed};
+pub use payload::{Skip, message, quietly};
+pub use remote::RemotePanic;
+pub use remote::{REMOTE_BACKTRACE, RemoteBacktrace, caught, caught_at};

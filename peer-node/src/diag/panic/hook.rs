@@ -1,0 +1,218 @@
+//! The panic hook: records every panic of this process, and prints it if nothing else does.
+
+use std::collections::VecDeque;
+use std::io::Write;
+use std::panic::{PanicHookInfo, set_hook, take_hook};
+use std::sync::Once;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, ThreadId};
+use std::time::SystemTime;
+
+use peer_base::util::mutex::{Condvar, Mutex};
+use peer_base::util::threads;
+use peer_base::util::timeouts::BACKTRACE;
+
+use super::aborting::ABORTING;
+use super::frames::{self, Frames};
+use super::list::{LIST, Listed};
+use super::payload;
+use crate::diag::failure;
+
+/// The maximum number of panic records to keep. Records are needed by calls in progress, and by an origin that may
+/// still request a backtrace.
+const REMEMBERED: usize = 256;
+
+pub(super) const UNKNOWN: &str = "unknown place";
+
+/// A panic as the hook saw it.
+#[derive(Clone)]
+pub struct Record {
+    /// The sequence number of the panic in this process, starting at 1.
+    pub(super) number: u64,
+    pub(super) at: SystemTime,
+    thread: ThreadId,
+    pub message: String,
+    pub location: String,
+    pub frames: Frames,
+    is_caught: bool,
+}
+
+static RECORDS: Mutex<VecDeque<Record>> = Mutex::new(VecDeque::new());
+
+/// How many panics there have been.
+static HAPPENED: AtomicU64 = AtomicU64::new(0);
+
+pub fn have_happened() -> bool {
+    HAPPENED.load(Ordering::Relaxed) > 0
+}
+
+/// Finds the newest record with this message that is not caught yet, and marks it as caught. Prefers a record of the
+/// calling thread.
+pub(super) fn catch(message: &str) -> Option<Record> {
+    let own = thread::current().id();
+    let mut records = RECORDS.lock();
+    let found = |record: &Record| record.message == message && !record.is_caught;
+    let of_own = records.iter().rposition(|record| record.thread == own && found(record));
+    let at = of_own.or_else(|| records.iter().rposition(found))?;
+    let record = &mut records[at];
+    record.is_caught = true;
+    Some(record.clone())
+}
+
+/// Marks a panic with this message as caught, and returns when and where it happened.
+pub fn when_and_where(message: &str) -> Option<(SystemTime, String)> {
+    catch(message).map(|record| (record.at, record.location))
+}
+
+/// Describes the most recent panic, with its source location and its message.
+pub fn last() -> Option<String> {
+    RECORDS.lock().back().map(|record| format!("panicked at {}: {}", record.location, record.message))
+}
+
+/// The backtrace of the panic with this number, or an empty string if newer panics have evicted its record. If `number`
+/// is [`LIST`], returns a list of all recorded panics instead.
+pub fn backtrace(number: u64) -> String {
+    if number == LIST {
+        return RECORDS.lock().iter().map(|it| Listed::line(it.number, it.at, &it.location, &it.message)).collect();
+    }
+    let frames = RECORDS.lock().iter().find(|record| record.number == number).map(|record| record.frames.clone());
+    frames.map(|frames| frames.own()).unwrap_or_default()
+}
+
+/// Whether the program itself caught the most recent panic at `location`, and continued to run.
+pub fn is_caught(location: &str) -> bool {
+    let frames = RECORDS.lock().iter().rfind(|record| record.location == location).map(|record| record.frames.clone());
+    frames.is_some_and(|frames| frames.is_caught())
+}
+
+/// Where a panic is printed. If the program has set a panic hook, that hook prints it instead.
+#[derive(Clone, Copy)]
+pub enum PanicOutput {
+    /// On standard error, with the frames that `RUST_BACKTRACE` requests.
+    Print,
+    /// Passes the panic to this function. If the function keeps the panic and returns true, nothing is printed.
+    /// Otherwise the default hook prints the panic.
+    Capture(fn(&Record) -> bool),
+}
+
+/// Records every panic of this process from now on. The first call sets the output.
+pub fn record_panics(output: PanicOutput) {
+    static RECORDING: Once = Once::new();
+    RECORDING.call_once(|| RecordingHook::install(output));
+}
+
+/// The panic hook that records panics, and wraps the previous hook. If the program sets another hook, this hook is
+/// dropped, and its `Drop` installs it again around the new hook.
+struct RecordingHook {
+    output: PanicOutput,
+    previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
+    /// Whether the previous hook is the standard library's default hook.
+    is_default: bool,
+}
+
+impl RecordingHook {
+    fn install(output: PanicOutput) {
+        let previous = take_hook();
+        // The first `take_hook` has restored the default hook, and the second one returns it.
+        let is_default = std::ptr::eq(&raw const *previous, &raw const *take_hook());
+        let hook = Self { output, previous, is_default };
+        set_hook(Box::new(move |info| hook.panicked(info)));
+    }
+
+    fn panicked(&self, info: &PanicHookInfo<'_>) {
+        // Notify the failure observer first: capturing the backtrace may block, and nothing has unwound yet.
+        failure::met();
+        let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, SystemTime::now());
+        let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
+        let message = payload::message(info.payload());
+        let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
+        let has_backtrace = is_printed && frames::asked().is_some();
+        if has_backtrace {
+            // Count the pending backtrace before printing the first line. Whoever reads that line may end this process,
+            // and the exit must then wait for the backtrace.
+            *PRINTING.lock() += 1;
+        }
+        if is_printed {
+            // Print the message first, because capturing the backtrace may block.
+            let thread = thread::current();
+            print(&format!("thread '{}' panicked at {location}:\n{message}\n", thread.name().unwrap_or("<unnamed>")));
+        }
+        let frames = Frames::capture();
+        let record = Record { number, at, thread: thread::current().id(), message, location, frames, is_caught: false };
+        // The process aborts right after this hook, so no report can contain the panic.
+        let aborts = cfg!(panic = "abort") || ABORTING.contains(&&*record.message);
+        let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
+        if aborts && !is_printed {
+            print_panics_before(&record);
+        }
+        let (location, frames) = (record.location.clone(), record.frames.clone());
+        remember(record);
+        if has_backtrace {
+            print_backtrace(location, frames, aborts);
+        } else if !(is_printed || self.is_default && is_kept) {
+            (self.previous)(info);
+        }
+    }
+}
+
+impl Drop for RecordingHook {
+    fn drop(&mut self) {
+        let output = self.output;
+        // Install from a new thread, because a panicking thread cannot change the hook.
+        if let Ok(installing) = thread::Builder::new().spawn(move || Self::install(output)) {
+            // Fails if that thread panicked. Then no hook is installed.
+            let _ = installing.join();
+        }
+    }
+}
+
+fn remember(record: Record) {
+    let mut records = RECORDS.lock();
+    if records.len() == REMEMBERED {
+        records.pop_front();
+    }
+    records.push_back(record);
+}
+
+/// Prints the earlier uncaught panics of a thread that is about to abort the process, because no report will contain
+/// them.
+fn print_panics_before(last: &Record) {
+    let of_thread = |panic: &&Record| panic.thread == last.thread && !panic.is_caught;
+    let text = |panic: &Record| format!("panicked at {}:\n{}\n", panic.location, panic.message);
+    // Release the records before printing: another thread may hold the standard error lock while it waits for them.
+    let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
+    print(&text);
+}
+
+fn print(text: &str) {
+    // Fails if standard error is closed.
+    let _ = std::io::stderr().lock().write_all(text.as_bytes());
+}
+
+/// The prefix of the first line of a printed backtrace. The panic's source location and a colon follow it.
+pub const BACKTRACE_OF: &str = "backtrace of the panic at ";
+
+/// How many backtraces are being printed.
+static PRINTING: Mutex<usize> = Mutex::new(0);
+static PRINTED: Condvar = Condvar::new();
+
+/// Prints a backtrace, and then decrements [`PRINTING`]. Unless the process is about to abort, a separate thread does
+/// the printing, so that the panicking thread can continue.
+fn print_backtrace(location: String, frames: Frames, aborts: bool) {
+    let run = move || {
+        print(&format!("{BACKTRACE_OF}{location}:\n{}\n", frames.asked().unwrap_or_default()));
+        *PRINTING.lock() -= 1;
+        PRINTED.notify_all();
+    };
+    if aborts {
+        run();
+        finish_printing();
+    } else if threads::spawn("peer-backtrace", run).is_err() {
+        *PRINTING.lock() -= 1;
+    }
+}
+
+/// Waits until all backtraces are printed. Runs at the end of the process.
+pub(crate) extern "C" fn finish_printing() {
+    PRINTED.wait_while_for(PRINTING.lock(), BACKTRACE, |printing| *printing > 0);
+}

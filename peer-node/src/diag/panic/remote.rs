@@ -1,0 +1,120 @@
+//! A panic in a node, as the origin sees it.
+
+use std::any::Any;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, UnwindSafe};
+use std::sync::{Arc, LazyLock, Weak};
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use super::hook::{self, UNKNOWN};
+use super::payload::{message, quietly};
+
+/// The line before the backtrace in the text of a remote panic.
+pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
+
+/// A panic in a remote function: its message, location and backtrace. OTP raises it again in the caller.
+///
+/// ```
+/// use peer::prelude::*;
+/// #[remote]
+/// fn divide(a: u32, b: u32) -> u32 { a / b }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// let error = peer.call(divide, (1, 0)).await.unwrap_err();
+/// let panic = error.panic().expect("the function panicked");
+/// assert_eq!(panic.message(), "attempt to divide by zero");
+/// assert!(panic.location().contains(".rs:"));
+/// assert!(panic.backtrace().contains("divide"));
+/// # peer.stop().await?; Ok(()) }
+/// ```
+///
+/// Serialization drops the backtrace.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RemotePanic {
+    message: String,
+    location: String,
+    /// The number of the panic's record in the node, or `None` if no panic hook ran.
+    number: Option<u64>,
+    /// The backtrace is not sent with the panic. The origin fills in this field.
+    #[serde(skip)]
+    backtrace: Option<Arc<RemoteBacktrace>>,
+}
+
+/// A backtrace that is fetched from its node when it is first read.
+pub type RemoteBacktrace = LazyLock<String, Box<dyn FnOnce() -> String + Send + UnwindSafe>>;
+
+impl RemotePanic {
+    /// The message of the panic.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// The source location of the panic as `file:line:column`, or `unknown place`.
+    pub fn location(&self) -> &str {
+        &self.location
+    }
+
+    /// The remote backtrace as text, without the frames of this crate.
+    ///
+    /// The first call fetches the backtrace from the node, which may take a second. [`Peer::stop`](crate::Peer::stop)
+    /// and the end of the scope fetch the backtrace before they stop the node. The text is empty if the node goes down
+    /// in any other way before the first call.
+    pub fn backtrace(&self) -> &str {
+        self.backtrace.as_deref().map_or("", |text| text.as_str())
+    }
+
+    /// Creates a panic whose backtrace the node has already sent.
+    #[doc(hidden)]
+    pub fn with_backtrace(message: String, location: String, backtrace: String) -> Self {
+        Self { message, location, number: None, backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))) }
+    }
+
+    /// Arranges for the first read of the backtrace to call `fetch`, which receives the panic's record number in the
+    /// node.
+    #[doc(hidden)]
+    pub fn fetch_with(&mut self, fetch: impl FnOnce(u64) -> String + Send + 'static) -> Option<Weak<RemoteBacktrace>> {
+        let number = self.number?;
+        let fetch = AssertUnwindSafe(move || fetch(number));
+        let backtrace = self.backtrace.insert(Arc::new(LazyLock::new(Box::new(fetch))));
+        Some(Arc::downgrade(backtrace))
+    }
+}
+
+/// Compares number, location and message, but not the backtrace.
+impl PartialEq for RemotePanic {
+    fn eq(&self, other: &Self) -> bool {
+        (self.number, &self.location, &self.message) == (other.number, &other.location, &other.message)
+    }
+}
+
+impl Eq for RemotePanic {}
+
+impl fmt::Display for RemotePanic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "panicked at {}:\n{}", self.location, self.message)?;
+        match self.backtrace() {
+            "" => Ok(()),
+            backtrace => write!(f, "\n{REMOTE_BACKTRACE}\n{backtrace}"),
+        }
+    }
+}
+
+/// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest record with the same
+/// message.
+pub fn caught(payload: Box<dyn Any + Send>) -> RemotePanic {
+    caught_at(payload).0
+}
+
+/// Like [`caught`], but also returns the time of the panic.
+pub fn caught_at(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
+    let message = message(&*payload);
+    quietly(|| drop(payload));
+    // There is no record after `resume_unwind`, which runs no hook.
+    let (location, number, at) = match hook::catch(&message) {
+        Some(record) => (record.location, Some(record.number), record.at),
+        None => (UNKNOWN.to_owned(), None, SystemTime::now()),
+    };
+    (RemotePanic { message, location, number, backtrace: None }, at)
+}

@@ -1,0 +1,424 @@
+//! This process as a node in a cluster. It routes signals between Erlang processes, both local and remote.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use peer_base::util::buffers;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::connect::{self, failed};
+use super::connection::Connection;
+use super::control::{self, Control, Item, Spawn};
+use super::encoded::atom;
+use super::functions::{Done, Functions, Invocation, Task};
+use super::handshake::{Capabilities, Identity};
+use super::peers::{Next, Peers};
+use super::table::{Event, Sent, Table};
+use super::{epmd, socket};
+use crate::diag::error::{Error, ErrorKind};
+use crate::term::{Atom, Pid, Reference};
+
+/// Time limit from the first attempt to connect to a node until both sides have proved that they know the cookie. OTP
+/// has the same limit.
+const HANDSHAKE: Duration = Duration::from_secs(7);
+/// How long a sender waits for space in the send queue of a node that reads slowly.
+const QUEUE_SPACE: Duration = Duration::from_secs(30);
+
+pub(super) struct Cluster {
+    pub(super) own: Identity,
+    pub(super) lookup: epmd::Lookup,
+    pub(super) ticktime: Duration,
+    /// The processes of this node.
+    pub(super) table: Mutex<Table>,
+    /// The local `user` process, which prints the output of functions that this node calls on other nodes.
+    pub(super) user: OnceLock<Pid>,
+    /// The other nodes that are connected or connecting.
+    peers: Mutex<Peers>,
+    functions: Box<dyn Functions>,
+    monitors: Mutex<Vec<UnboundedSender<NodeEvent>>>,
+}
+
+/// A node connected to this node or disconnected from it. [`NodeMonitor`] reports these events.
+///
+/// ```
+/// use peer::erlang::{self, NodeEvent};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let other = erlang::node().cookie(node.cookie()).start().await?;
+/// let name = other.name().clone();
+/// node.connect(name.as_str()).await?;
+/// let mut monitor = node.monitor_node(name.as_str());
+/// drop(other);
+/// let NodeEvent::Down { node, reason } = monitor.next(Duration::from_secs(5)).await? else { panic!() };
+/// assert_eq!((node, &*reason), (name, "it closed the connection"));
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NodeEvent {
+    /// A connection to the named node was established. OTP's `nodeup`.
+    Up(Atom),
+    /// The connection to a node is lost. OTP's `nodedown`.
+    Down {
+        /// The full name of the node.
+        node: Atom,
+        /// A human-readable description of why the connection ended.
+        reason: String,
+    },
+}
+
+impl Cluster {
+    /// Creates the node. The closure `functions` receives a weak reference to the new node, and returns the functions
+    /// that the node serves.
+    pub(super) fn new(
+        own: Identity,
+        lookup: epmd::Lookup,
+        ticktime: Duration,
+        functions: impl FnOnce(Weak<Self>) -> Box<dyn Functions>,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| {
+            let table = Mutex::new(Table::new(own.name.clone(), own.creation));
+            let (peers, monitors) = Default::default();
+            let user = OnceLock::new();
+            Self { own, lookup, ticktime, table, user, peers, functions: functions(this.clone()), monitors }
+        })
+    }
+
+    /// Waits until all queued messages have been written to their connections.
+    pub(super) async fn is_written(&self) {
+        let connections = self.peers.lock().connections();
+        for connection in connections {
+            connection.is_written().await;
+        }
+    }
+
+    /// Closes all connections, and ends all processes.
+    pub(super) fn close(&self) {
+        self.peers.lock().close();
+        self.table.lock().close();
+        self.monitors.lock().clear();
+    }
+
+    /// The names of the connected nodes.
+    pub(super) fn nodes(&self) -> Vec<Atom> {
+        self.peers.lock().names()
+    }
+
+    /// Connects to `node`, unless it is already connected. Gives up after [`HANDSHAKE`].
+    pub(super) async fn connect(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
+        if *node == self.own.name {
+            return Ok(());
+        }
+        let next = self.peers.lock().connect(node);
+        let waiter = match next {
+            Next::Nothing => return Ok(()),
+            Next::Wait(waiter) => waiter,
+            Next::Dial(attempt, waiter) => {
+                let (this, node) = (self.clone(), node.clone());
+                io_thread::spawn(async move { this.dial(&node, attempt).await });
+                waiter
+            }
+        };
+        let stopped = || Err(failed(node, ErrorKind::NoConnection(None), "this process has stopped its own node"));
+        waiter.await.unwrap_or_else(|_| stopped())
+    }
+
+    async fn dial(self: Arc<Self>, node: &Atom, attempt: u64) {
+        let deadline = Deadline::after(HANDSHAKE);
+        let dialled = connect::dial(&self.own, &self.peers, node, attempt, self.lookup);
+        let error = match io_thread::within(deadline, dialled).await {
+            Some(Ok(Some((stream, capabilities)))) => return self.serve(node, attempt, stream, capabilities).await,
+            Some(Err(error)) => error,
+            // The other node is connecting to this node at the same time, and its attempt has priority.
+            Some(Ok(None)) => {
+                deadline.passed().await;
+                failed(node, ErrorKind::Timeout, "it announced its own connection to this node, but never connected")
+            }
+            None => {
+                let what = format!("the handshake took longer than {}", timeouts::display(HANDSHAKE));
+                failed(node, ErrorKind::Timeout, what)
+            }
+        };
+        self.peers.lock().fail(node, attempt, &error);
+    }
+
+    /// Accepts the connection of another node.
+    pub(super) async fn accept(self: Arc<Self>, stream: TcpStream) {
+        let accepted = io_thread::within(Deadline::after(HANDSHAKE), connect::accept(&self.own, &self.peers, stream));
+        // Ignore callers that do not complete the handshake.
+        if let Some(Ok(Some(accepted))) = accepted.await {
+            // Ignore a write error: the next read from the connection fails, too.
+            let _ = socket::write(&accepted.stream, &accepted.acknowledgement).await;
+            self.serve(&accepted.node, accepted.attempt, accepted.stream, accepted.capabilities).await;
+        }
+    }
+
+    /// Runs a connection until it ends.
+    async fn serve(self: Arc<Self>, node: &Atom, attempt: u64, stream: TcpStream, capabilities: Capabilities) {
+        let connection = match stream.into_std() {
+            Ok(stream) => Arc::new(Connection::new(stream, capabilities)),
+            Err(error) => {
+                return self.peers.lock().fail(node, attempt, &failed(node, ErrorKind::Io, error.to_string()));
+            }
+        };
+        if self.peers.lock().is_current(node, attempt) {
+            // If an old connection still exists, the other node has already lost it and this node has not noticed yet.
+            self.disconnect(node, "the node has connected again");
+        }
+        {
+            let mut peers = self.peers.lock();
+            if !peers.up(node, attempt, &connection) {
+                return;
+            }
+            self.report(&NodeEvent::Up(node.clone()));
+        }
+        let this = Arc::clone(&self);
+        let receive = move |frame: &[u8]| {
+            let received = control::decode(frame);
+            if let Ok(Some((control, payload))) = received {
+                this.route(this.receive(control, payload));
+                return true;
+            }
+            received.is_ok()
+        };
+        let reason = connection.serve(self.ticktime, || self.probe(node), receive).await;
+        self.lose(node, Some(&connection), &reason);
+    }
+
+    /// Makes `node` send a sign of life: monitors an unregistered name there, which the node answers at once.
+    fn probe(self: &Arc<Self>, node: &Atom) {
+        let Some(from) = self.user.get().cloned() else { return };
+        let (item, reference) = (Item::Name(Atom::new("$peer_probe")), self.table.lock().reference());
+        let control = Control::Monitor { from, item, reference };
+        self.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
+    }
+
+    /// Closes the connection to a node. Returns whether there was one.
+    pub(super) fn disconnect(&self, node: &Atom, reason: &str) -> bool {
+        self.lose(node, None, reason)
+    }
+
+    /// Closes the connection to `node`. If `only` is given, does so only if `only` is still the current connection.
+    fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &str) -> bool {
+        let connection = {
+            let mut peers = self.peers.lock();
+            let Some(connection) = peers.take(node, only) else { return false };
+            self.report(&NodeEvent::Down { node: node.clone(), reason: reason.to_owned() });
+            connection
+        };
+        // Close the connection before notifying the processes, so that no later signal is lost in its send queue.
+        connection.close();
+        self.table.lock().lose(node);
+        true
+    }
+
+    pub(super) fn connection(&self, node: &Atom) -> Option<Arc<Connection>> {
+        self.peers.lock().connection(node)
+    }
+
+    /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each monitor sees every
+    /// change exactly once.
+    fn report(&self, event: &NodeEvent) {
+        self.monitors.lock().retain(|monitor| monitor.send(event.clone()).is_ok());
+    }
+
+    /// Delivers each message to its destination node, and also routes any replies that this node generates.
+    pub(super) fn route(self: &Arc<Self>, sent: Vec<Sent>) {
+        let mut left = VecDeque::from(sent);
+        while let Some(Sent { node, control, payload }) = left.pop_front() {
+            if node == self.own.name {
+                left.extend(self.receive(control, payload));
+                continue;
+            }
+            let connection = self.connection(&node);
+            // `Spawned` is sent together with the next frame, because the function's result often follows within
+            // microseconds.
+            let is_start = matches!(control, Control::Spawned { .. });
+            let send = if is_start { Connection::send_with_next } else { Connection::send };
+            let is_supported = !matches!(control, Control::Spawn(_))
+                || connection.as_ref().is_none_or(|connection| connection.capabilities.has(Capabilities::SPAWN));
+            let is_sent = is_supported
+                && connection.is_some_and(|connection| {
+                    control
+                        .frame(&payload, connection.capabilities)
+                        .is_some_and(|head| send(&connection, &head, &payload))
+                });
+            buffers::recycle(payload);
+            if !is_sent && let Some(answer) = control.unreachable() {
+                left.extend(self.receive(answer, atom(if is_supported { "noconnection" } else { "notsup" })));
+            }
+        }
+    }
+
+    fn receive(self: &Arc<Self>, control: Control, payload: Vec<u8>) -> Vec<Sent> {
+        match control {
+            Control::Spawn(spawn) => {
+                self.run_process(spawn, payload);
+                Vec::new()
+            }
+            control => self.table.lock().receive(control, payload),
+        }
+    }
+
+    /// Handles a spawn request by starting a process that runs one function.
+    fn run_process(self: &Arc<Self>, spawn: Spawn, arguments: Vec<u8>) {
+        let task = Task::new(&spawn, arguments);
+        let flags = spawn.flags();
+        let Spawn { request, from, is_linked, is_monitored, .. } = spawn;
+        let pid = {
+            let mut table = self.table.lock();
+            let pid = table.create(unbounded_channel().0);
+            if is_linked {
+                table.receive(Control::Link { from: from.clone(), to: pid.clone() }, Vec::new());
+            }
+            if is_monitored {
+                let (item, reference) = (Item::Pid(pid.clone()), request.clone());
+                table.receive(Control::Monitor { from: from.clone(), item, reference }, Vec::new());
+            }
+            pid
+        };
+        let spawned = Control::Spawned { request, to: from.clone(), flags, result: Ok(pid.clone()) };
+        self.route(vec![Sent::new(&from, spawned, Vec::new())]);
+        let Ok(task) = task else { return self.end(&pid, &atom("badarg")) };
+        let (call, tag) = task.split();
+        let this = self.clone();
+        let done = Done::new(move |outcome| {
+            let reason = Task::reason(tag, outcome);
+            this.end(&pid, &reason);
+            buffers::recycle(reason);
+        });
+        self.run(call, done);
+    }
+
+    /// Runs a function of this node.
+    pub(super) fn run(&self, call: Invocation, done: Done) {
+        self.functions.run(call, done);
+    }
+
+    /// Ends a process of this node.
+    pub(super) fn end(self: &Arc<Self>, pid: &Pid, reason: &[u8]) {
+        let sent = self.table.lock().end(pid, reason);
+        self.route(sent);
+    }
+
+    /// Creates a process of this node, whose events arrive at `inbox`.
+    pub(super) fn create(&self, inbox: UnboundedSender<Event>) -> Pid {
+        self.table.lock().create(inbox)
+    }
+
+    /// Asks a connected node to spawn a process. If `is_monitored` is set, `pid` monitors the new process.
+    pub(super) fn spawn(
+        self: &Arc<Self>,
+        pid: &Pid,
+        node: &Atom,
+        [module, function]: [&'static str; 2],
+        (arity, arguments): (u64, Vec<u8>),
+        is_monitored: bool,
+        leader: Option<Pid>,
+    ) -> Reference {
+        let request = {
+            let mut table = self.table.lock();
+            if is_monitored { table.watch(pid, node, Item::Name(Atom::new(""))) } else { table.reference() }
+        };
+        let spawn = Spawn {
+            request: request.clone(),
+            from: pid.clone(),
+            leader: leader.or_else(|| self.user.get().cloned()).unwrap_or_else(|| pid.clone()),
+            module: Atom::new(module),
+            function: Atom::new(function),
+            arity,
+            is_linked: false,
+            is_monitored,
+        };
+        self.route(vec![Sent { node: node.clone(), control: Control::Spawn(spawn), payload: arguments }]);
+        request
+    }
+
+    /// Connects to `node` if necessary, and then waits until the connection's send queue has space.
+    pub(super) async fn reach(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
+        self.connect(node).await?;
+        if let Some(connection) = self.connection(node)
+            && io_thread::within(Deadline::after(QUEUE_SPACE), connection.has_room()).await.is_none()
+        {
+            let what = format!("the node has read no message for {}", timeouts::display(QUEUE_SPACE));
+            return Err(Error::new(ErrorKind::Timeout, "sending a message", what).on(node.as_str()));
+        }
+        Ok(())
+    }
+
+    /// Returns the node names that are registered with this node's EPMD.
+    pub(super) async fn names(&self) -> Result<Vec<String>, Error> {
+        let address = SocketAddr::from(([127, 0, 0, 1], self.lookup.epmd_port));
+        let names = io_thread::run(async move { epmd::names(address).await }).await;
+        let failed = |error| Error::new(ErrorKind::Io, "asking EPMD for its names", format!("{address}: {error}"));
+        names.unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into())).map_err(failed)
+    }
+
+    /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected, the monitor reports it
+    /// as down at once.
+    pub(super) fn monitor(&self, only: Option<Atom>) -> NodeMonitor {
+        let (monitor, events) = unbounded_channel();
+        let peers = self.peers.lock();
+        self.monitors.lock().push(monitor.clone());
+        if let Some(node) = only.clone().filter(|node| peers.connection(node).is_none()) {
+            // Cannot fail: the receiver `events` still exists.
+            let _ = monitor.send(NodeEvent::Down { node, reason: "the node is not connected".to_owned() });
+        }
+        NodeMonitor { only, events }
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("name", &self.own.name).finish_non_exhaustive()
+    }
+}
+
+/// Reports when nodes connect and disconnect. [`Node::monitor_node`](super::Node::monitor_node) and
+/// [`Node::monitor_nodes`](super::Node::monitor_nodes) create it.
+///
+/// ```no_run
+/// use peer::erlang::{self, NodeEvent};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let mut nodes = node.monitor_nodes();
+/// node.connect("store@localhost").await?;
+/// assert!(matches!(nodes.next(Duration::from_secs(5)).await?, NodeEvent::Up(name) if name == "store@localhost"));
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct NodeMonitor {
+    only: Option<Atom>,
+    events: UnboundedReceiver<NodeEvent>,
+}
+
+impl NodeMonitor {
+    /// Waits until a monitored node connects or disconnects.
+    ///
+    /// # Errors
+    /// Fails if no event occurs within `timeout`, or if the local node has stopped.
+    pub async fn next(&mut self, timeout: Duration) -> Result<NodeEvent, Error> {
+        let deadline = Deadline::of_user(timeout);
+        let waited_for = "node event";
+        loop {
+            let event = io_thread::within(deadline, self.events.recv()).await;
+            let event = event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
+            let stopped =
+                || Error::new(ErrorKind::NoConnection(None), "monitoring nodes", "the local node has stopped");
+            let event = event.ok_or_else(stopped)?;
+            let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &event;
+            if self.only.as_ref().is_none_or(|only| only == node) {
+                return Ok(event);
+            }
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! A connection to another node, after the handshake: frames, ticks and a queue.
+
+use std::convert::Infallible;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, MutexGuard};
+use std::time::{Duration, Instant};
+
+use peer_base::util::buffers;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline};
+use tokio::sync::Notify;
+
+use super::control::LARGEST;
+use super::handshake::Capabilities;
+use super::readers;
+
+/// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two nodes would keep
+/// answering each other's ticks. Must be less than a quarter of `SHORTEST_TICKTIME`.
+const TICK_ANSWER: Duration = Duration::from_millis(500);
+/// How long a spawn reply is held back, so that it can be sent together with the result of the spawned function.
+const NEXT_FRAME: Duration = Duration::from_millis(1);
+
+/// Senders wait while the send queue holds more than this many bytes.
+const FULL: usize = 1 << 20;
+/// A tick: an empty frame that shows that the sender is alive.
+const TICK: [u8; 4] = [0; 4];
+/// The other node counts as lost after it has sent nothing for this many quarters of the ticktime.
+const SILENT: u32 = 4;
+/// The prefix of the disconnect reason when the other node was silent for too long.
+pub const WAS_SILENT: &str = "it was silent";
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming message would wake
+    /// that thread.
+    stream: Arc<TcpStream>,
+    pub(super) capabilities: Capabilities,
+    queue: Mutex<Queue>,
+    /// Notified when the queue has something to write.
+    left: Notify,
+    /// Notified when a frame is held back to be sent together with the next frame.
+    waits: Notify,
+    /// Notified when the send queue has shrunk and is not full.
+    room: Notify,
+    /// How many bytes have arrived since the last check.
+    heard: AtomicUsize,
+}
+
+#[derive(Debug)]
+struct Queue {
+    bytes: Vec<u8>,
+    /// How many bytes at the start of `bytes` have already been written.
+    written: usize,
+    is_closed: bool,
+    last_sent: Instant,
+}
+
+impl Connection {
+    pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
+        let queue = Queue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
+        let (left, waits, room, heard) = Default::default();
+        Self { stream: Arc::new(stream), capabilities, queue: Mutex::new(queue), left, waits, room, heard }
+    }
+
+    /// Sends a frame after all earlier ones. Returns false if the connection is closed.
+    pub(super) fn send(&self, head: &[u8], payload: &[u8]) -> bool {
+        let Some(mut queue) = self.queued(head, payload) else { return false };
+        // Ignore the result: the I/O thread writes any remaining bytes, and detects errors.
+        let _ = queue.write(&self.stream);
+        if !queue.bytes.is_empty() {
+            self.left.notify_one();
+        }
+        if !queue.is_full() {
+            self.room.notify_waiters();
+        }
+        true
+    }
+
+    /// Queues a frame to be sent together with the next frame, or after [`NEXT_FRAME`] if no other frame follows.
+    /// Returns false if the connection is closed.
+    pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
+        let is_queued = self.queued(head, payload).is_some();
+        self.waits.notify_one();
+        is_queued
+    }
+
+    fn queued(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, Queue>> {
+        let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return None;
+        }
+        queue.bytes.extend_from_slice(head);
+        buffers::extend(&mut queue.bytes, payload);
+        queue.last_sent = timeouts::now();
+        Some(queue)
+    }
+
+    /// Waits until the queue is not full, or the connection is closed.
+    pub(super) async fn has_room(&self) {
+        self.wait(|queue| !queue.is_full()).await;
+    }
+
+    /// Waits until the queue is written, or the connection is closed.
+    pub(super) async fn is_written(&self) {
+        self.wait(|queue| queue.bytes.is_empty()).await;
+    }
+
+    async fn wait(&self, is_met: fn(&Queue) -> bool) {
+        loop {
+            let room = self.room.notified();
+            // Register for notifications before checking the condition, so that none is missed.
+            tokio::pin!(room);
+            room.as_mut().enable();
+            if is_met(&self.queue.lock()) {
+                return;
+            }
+            room.await;
+        }
+    }
+
+    /// Closes the connection, and discards unsent data.
+    pub(super) fn close(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_closed = true;
+        queue.bytes = Vec::new();
+        queue.written = 0;
+        // The shutdown fails if the other side has already closed the connection, which is harmless.
+        let _ = self.stream.shutdown(Shutdown::Both);
+        drop(queue);
+        self.room.notify_waiters();
+    }
+
+    /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it ended.
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        ticktime: Duration,
+        probe: impl Fn(),
+        handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+    ) -> String {
+        let mut read = std::pin::pin!(self.read(handle));
+        let why = tokio::select! {
+            why = &mut read => {
+                self.close();
+                return why;
+            }
+            Err(error) = self.write() => error.to_string(),
+            never = self.write_waiting() => match never {},
+            () = self.tick(ticktime, probe) => {
+                format!("{WAS_SILENT} for {}, the `net_ticktime`", timeouts::display(ticktime))
+            }
+        };
+        self.close();
+        // Let the reader finish, so that processes receive all arrived messages before they learn that the connection
+        // is lost.
+        read.await;
+        why
+    }
+
+    async fn read(self: &Arc<Self>, mut handle: impl FnMut(&[u8]) -> bool + Send + 'static) -> String {
+        let (this, mut frames) = (Arc::clone(self), Frames::default());
+        let consume = move |bytes: &[u8]| {
+            this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
+            let mut take = |frame: &[u8]| {
+                if frame.is_empty() {
+                    this.answer_tick();
+                }
+                frame.is_empty() || handle(frame)
+            };
+            if frames.add(bytes, &mut take) { Ok(()) } else { Err("it sent an invalid message".to_owned()) }
+        };
+        let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
+        ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
+    }
+
+    /// Writes the bytes that senders have left in the queue. Returns only when a write fails.
+    async fn write(&self) -> io::Result<Infallible> {
+        let write = || {
+            let mut queue = self.queue.lock();
+            queue.write(&self.stream)?;
+            if !queue.is_full() {
+                self.room.notify_waiters();
+            }
+            io::Result::Ok(())
+        };
+        loop {
+            self.left.notified().await;
+            while !self.queue.lock().bytes.is_empty() {
+                match write() {
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?.writable().await?;
+                    }
+                    written => written?,
+                }
+            }
+        }
+    }
+
+    /// Triggers a write for held-back frames, in case no other frame follows them in time.
+    async fn write_waiting(&self) -> Infallible {
+        loop {
+            self.waits.notified().await;
+            Deadline::after(NEXT_FRAME).passed().await;
+            self.left.notify_one();
+        }
+    }
+
+    /// Sends ticks, and returns when the other node has been silent for too long. The other node does not answer ticks
+    /// and may have a longer ticktime, so `probe` sends a request that it must answer.
+    async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
+        let mut silent = 0;
+        while silent < SILENT {
+            Deadline::after(ticktime / 4).passed().await;
+            // Count loop iterations instead of elapsed time: if this process was suspended, it has not yet read the
+            // data that arrived meanwhile.
+            silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
+            self.send_tick();
+            if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
+                probe();
+            }
+        }
+    }
+
+    /// Answers an incoming tick, because the other node may have a shorter ticktime than this node.
+    fn answer_tick(&self) {
+        if timeouts::now().saturating_duration_since(self.queue.lock().last_sent) > TICK_ANSWER {
+            self.send_tick();
+        }
+    }
+
+    fn send_tick(&self) {
+        // No tick is needed if the queue holds data, because any data is a sign of life.
+        if self.queue.lock().bytes.is_empty() {
+            self.send(&TICK, &[]);
+        }
+    }
+}
+
+impl Queue {
+    fn is_full(&self) -> bool {
+        self.bytes.len() - self.written > FULL
+    }
+
+    /// Writes as many queued bytes as the kernel accepts.
+    fn write(&mut self, mut stream: &TcpStream) -> io::Result<()> {
+        if self.bytes.is_empty() {
+            return Ok(());
+        }
+        self.written += stream.write(&self.bytes[self.written..])?;
+        if self.written == self.bytes.len() {
+            self.written = 0;
+            buffers::clear(&mut self.bytes);
+        } else if self.written > self.bytes.len() / 2 {
+            self.bytes.drain(..self.written);
+            self.written = 0;
+        }
+        Ok(())
+    }
+}
+
+/// Splits a byte stream into frames. Each frame has a four-byte length prefix.
+#[derive(Debug, Default)]
+struct Frames {
+    /// The incomplete frame received so far, including its length prefix.
+    partial: Vec<u8>,
+}
+
+impl Frames {
+    /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns false or a frame is
+    /// too long. Allocates memory only for bytes that have arrived.
+    fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
+        loop {
+            let length = self.partial.first_chunk().map(|length| u32::from_be_bytes(*length) as usize);
+            if length.is_some_and(|length| length > LARGEST) {
+                return false;
+            }
+            let whole = 4 + length.unwrap_or_default();
+            let missing = whole - self.partial.len();
+            if missing == 0 && length.is_some() {
+                if !take(&self.partial[4..]) {
+                    return false;
+                }
+                buffers::clear(&mut self.partial);
+                continue;
+            }
+            if bytes.is_empty() {
+                return true;
+            }
+            let (more, rest) = bytes.split_at(missing.min(bytes.len()));
+            buffers::extend(&mut self.partial, more);
+            bytes = rest;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_arrive_whole_however_they_are_cut() {
+        let stream = [&[0, 0, 0, 2, 7, 8][..], &TICK, &[0, 0, 0, 1, 9]].concat();
+        for cut in 0..stream.len() {
+            let mut frames = Frames::default();
+            let mut taken = Vec::new();
+            for part in [&stream[..cut], &stream[cut..]] {
+                assert!(frames.add(part, &mut |frame| {
+                    taken.push(frame.to_vec());
+                    true
+                }));
+            }
+            assert_eq!(taken, [&[7, 8][..], &[], &[9]]);
+        }
+        assert!(!Frames::default().add(&[255; 4], &mut |_| true));
+    }
+}

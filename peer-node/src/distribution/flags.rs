@@ -1,0 +1,66 @@
+//! Parses the flags of `erl` from its command line, environment variables and argument files.
+
+/// The environment variables that hold `erl` flags. The flags of the first variable go before the command line, and
+/// those of the other two go after it.
+pub const VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
+
+/// The maximum nesting depth of argument files.
+const DEPTH: usize = 16;
+
+/// A flag, including its leading `-` or `+`, and the values up to the next flag.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Flag {
+    pub name: String,
+    pub values: Vec<String>,
+}
+
+pub(crate) fn is_flag(word: &str) -> bool {
+    word.starts_with(['-', '+'])
+}
+
+pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
+    let mut flags: Vec<Flag> = Vec::new();
+    for word in words {
+        match flags.last_mut() {
+            Some(last) if !is_flag(&word) || last.name == "-extra" => last.values.push(word),
+            _ => flags.push(Flag { name: word, values: Vec::new() }),
+        }
+    }
+    flags
+}
+
+/// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
+/// errors.
+pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, String> {
+    shlex::split(text).map(group).ok_or_else(|| format!("`{source}` has an unterminated quote"))
+}
+
+/// Replaces each `-args_file` by the flags in its file.
+pub fn expand(flags: Vec<Flag>) -> Result<Vec<Flag>, String> {
+    expand_within(flags, DEPTH)
+}
+
+fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
+    let mut all = Vec::new();
+    for flag in flags {
+        let Some(path) = flag.values.first().filter(|_| flag.name == "-args_file") else {
+            all.push(flag);
+            continue;
+        };
+        let depth = depth.checked_sub(1).ok_or_else(|| format!("`-args_file {path}` includes itself"))?;
+        let text = std::fs::read(path).map_err(|error| format!("cannot read `-args_file {path}`: {error}"))?;
+        all.extend(expand_within(parse(&String::from_utf8_lossy(&text), path)?, depth)?);
+    }
+    Ok(all)
+}
+
+/// Formats `flags` as the content of an argument file.
+pub fn write(flags: &[Flag]) -> String {
+    // `erl` reads single-quoted text as a shell does, except for backslashes. So escape backslashes, like quotes,
+    // outside the quotes.
+    let quoted = |char: char| if matches!(char, '\'' | '\\') { format!("'\\{char}'") } else { char.to_string() };
+    let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
+    let line =
+        |flag: &Flag| [&flag.name].into_iter().chain(&flag.values).map(word).collect::<Vec<_>>().join(" ") + "\n";
+    flags.iter().map(line).collect()
+}

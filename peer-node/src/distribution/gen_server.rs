@@ -1,0 +1,142 @@
+//! Messages of `gen_server`: calls, casts and replies.
+
+use serde::{Deserialize, Serialize};
+
+use super::control::Control;
+use super::encoded::{atom, term, tuple};
+use super::table::Sent;
+use crate::term::reader::{Problem, Reader, Token};
+use crate::term::{Atom, Pid, Reference, Term};
+
+/// The process that waits in `gen_server:call` or `GenServer.call`. OTP's `From`.
+///
+/// ```no_run
+/// use peer::erlang::{self, Caller};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let mut server = node.process();
+/// server.register("doubler")?;
+/// let (caller, number): (Caller, u32) = server.receive_call(Duration::from_secs(5)).await?;
+/// server.reply(&caller, &(2 * number)).await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caller(pub(super) Pid, pub(super) Term);
+
+impl Caller {
+    /// Returns the pid of the calling process.
+    pub fn pid(&self) -> &Pid {
+        &self.0
+    }
+
+    /// Builds the reply message for an encoded answer. If the caller has an alias, the reply goes to the alias, which
+    /// drops late replies.
+    pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
+        let Self(pid, tag) = self;
+        let control = match alias(tag) {
+            Some(alias) => Control::SendToAlias { from: server.clone(), alias: alias.clone() },
+            None => Control::Send { to: pid.clone() },
+        };
+        Sent::new(pid, control, reply(&term(tag), answer))
+    }
+}
+
+/// The alias in the tag `[alias | Alias]` or `[[alias | Alias] | _]`.
+fn alias(tag: &Term) -> Option<&Reference> {
+    match tag {
+        Term::ImproperList(items, tail) => match (&items[..], &**tail) {
+            ([Term::Atom(name)], Term::Reference(alias)) if name == "alias" => Some(alias),
+            _ => alias(items.first()?),
+        },
+        Term::List(items) => alias(items.first()?),
+        _ => None,
+    }
+}
+
+/// A message to a server.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    /// A call. The caller expects an answer that is built with [`reply`].
+    Call {
+        from: Pid,
+        tag: &'a [u8],
+        request: &'a [u8],
+    },
+    Cast(&'a [u8]),
+    /// Any other message.
+    Message(&'a [u8]),
+}
+
+impl<'a> Request<'a> {
+    pub fn read(message: &'a [u8]) -> Self {
+        Self::general(message).unwrap_or(Self::Message(message))
+    }
+
+    fn general(message: &'a [u8]) -> Result<Self, Problem> {
+        let mut reader = Reader::new(message);
+        let parts = reader.tuple()?;
+        match (parts, &*reader.atom()?) {
+            (3, "$gen_call") => {
+                reader.tuple()?;
+                let Term::Pid(from) = Term::decode(reader.skip()?)? else { return Err(Problem::Other("a pid")) };
+                Ok(Self::Call { from, tag: reader.skip()?, request: reader.skip()? })
+            }
+            (2, "$gen_cast") => Ok(Self::Cast(reader.skip()?)),
+            _ => Err(Problem::Other("a request")),
+        }
+    }
+}
+
+/// Encodes the reply to the call that has this `tag`.
+pub fn reply(tag: &[u8], reply: &[u8]) -> Vec<u8> {
+    tuple(&[tag, reply])
+}
+
+/// Encodes a `gen_server` call from the process `from`. Use [`answer`] to read the server's reply.
+pub fn call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
+    let (mut pid, mut tag) = (Vec::new(), Vec::new());
+    from.append(&mut pid);
+    reference.append(&mut tag);
+    tuple(&[&atom("$gen_call"), &tuple(&[&pid, &tag]), request])
+}
+
+/// Extracts the answer from `message`, if the message is the reply to the call with this reference.
+pub fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> {
+    let mut reader = Reader::new(message);
+    if reader.next().ok()? != Token::Tuple(2) {
+        return None;
+    }
+    let is_ours = matches!(Term::decode(reader.skip().ok()?), Ok(Term::Reference(tag)) if tag == *reference);
+    if is_ours { reader.skip().ok() } else { None }
+}
+
+/// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other elements. A bare atom counts
+/// as a tag without elements.
+pub(crate) fn tagged(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
+    let mut reader = Reader::new(request);
+    if let Ok(Token::Tuple(_)) = reader.clone().next() {
+        reader.next().ok()?;
+    }
+    let name = Atom::new(reader.atom().ok()?.into_owned());
+    Some((name, reader))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_is_answered() {
+        let from = Pid { node: Atom::new("a@b"), id: 1, serial: 2, creation: 3 };
+        let reference = Reference { node: Atom::new("a@b"), creation: 3, numbers: vec![4] };
+        let message = call(&from, &reference, &atom("group_leader"));
+        let Request::Call { from: caller, tag, request } = Request::read(&message) else { panic!("{message:?}") };
+        assert_eq!((caller, tagged(request).unwrap().0), (from, Atom::new("group_leader")));
+        assert_eq!(answer(&reference, &reply(tag, &atom("yes"))), Some(&*atom("yes")));
+        assert_eq!(answer(&reference, &reply(&atom("other"), &atom("yes"))), None);
+        for cut in 0..message.len() {
+            assert_eq!(Request::read(&message[..cut]), Request::Message(&message[..cut]));
+        }
+    }
+}

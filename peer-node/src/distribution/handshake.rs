@@ -1,0 +1,234 @@
+//! The handshake messages, with which two nodes prove to each other that they know the same cookie. See "Distribution
+//! Protocol", version 6, in the ERTS documentation.
+
+use md5::{Digest, Md5};
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
+use crate::term::Atom;
+
+/// The individual capability flags that OTP 25 and later require.
+const MANDATORY: u64 = 0x0107_0F94;
+/// A single flag that stands for all `MANDATORY` flags. Newer OTP releases may send only this flag.
+const MANDATORY_DIGEST: u64 = 0x0400_0000;
+/// The further capabilities of this node: monitors, also by name; Unicode I/O; small atoms; trace labels; exit
+/// payloads; unlink IDs; spawn requests; large pids; aliases; native records. The node supports neither the atom cache
+/// nor fragments.
+const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
+
+/// The capability flags of another node. Nodes written in C or Java lack some flags that every `erl` node has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Capabilities(u64);
+
+impl Capabilities {
+    pub(crate) const MONITOR_NAME: Self = Self(0x20);
+    pub(crate) const EXIT_PAYLOAD: Self = Self(0x40_0000);
+    pub(crate) const SPAWN: Self = Self(1 << 32);
+    /// The connecting node sends only its host, and asks to be assigned a name.
+    pub(crate) const NAME_ME: Self = Self(1 << 33);
+
+    pub(crate) fn has(self, flags: Self) -> bool {
+        self.0 & flags.0 == flags.0
+    }
+}
+
+/// The name, creation number and cookies with which a node identifies itself in a handshake.
+#[derive(Clone)]
+pub(crate) struct Identity {
+    /// The full name, `name@host`.
+    pub name: Atom,
+    /// The creation number, which changes each time the node starts.
+    pub creation: u32,
+    pub cookie: String,
+    /// Pairs of node name and cookie, for nodes that do not use the default cookie.
+    pub cookies: Vec<(String, String)>,
+}
+
+impl Identity {
+    pub(crate) fn cookie_for(&self, node: &Atom) -> &str {
+        self.cookies.iter().find(|(name, _)| name == node.as_str()).map_or(&self.cookie, |(_, cookie)| cookie)
+    }
+}
+
+/// Returns a random creation number for a new incarnation of a node. It avoids 0 to 3, which denote releases before OTP
+/// 23.
+pub(crate) fn creation() -> u32 {
+    UnwrapErr(SysRng).random::<u32>() | 4
+}
+
+/// Encodes the status message that accepts a connecting node and assigns it a name.
+pub(crate) fn named(name: &str) -> Vec<u8> {
+    let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
+    [b"snamed:", &length[..], name.as_bytes(), &creation().to_be_bytes()].concat()
+}
+
+/// The status with which the accepting node answers the introduction of the connecting node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Status {
+    Ok,
+    /// Both nodes are connecting at the same time, and the node that sends this status abandons its own attempt.
+    OkSimultaneous,
+    /// Both nodes are connecting at the same time, and the node that receives this status must abandon its attempt.
+    Nok,
+    NotAllowed,
+    /// The nodes are connected already.
+    Alive,
+}
+
+const STATUSES: [(Status, &str); 5] = [
+    (Status::Ok, "ok"),
+    (Status::OkSimultaneous, "ok_simultaneous"),
+    (Status::Nok, "nok"),
+    (Status::NotAllowed, "not_allowed"),
+    (Status::Alive, "alive"),
+];
+
+impl Status {
+    pub(crate) fn message(self) -> Vec<u8> {
+        let text = STATUSES.iter().find(|(status, _)| *status == self).map_or("", |(_, text)| text);
+        [b"s", text.as_bytes()].concat()
+    }
+
+    pub(crate) fn read(message: &[u8]) -> Option<Self> {
+        let text = message.strip_prefix(b"s")?;
+        STATUSES.iter().find(|(_, known)| known.as_bytes() == text).map(|(status, _)| *status)
+    }
+}
+
+/// Encodes the answer to [`Status::Alive`]. If `is_lost` is true, the old connection is dead and the new one replaces
+/// it.
+pub(crate) fn replaces(is_lost: bool) -> &'static [u8] {
+    if is_lost { b"strue" } else { b"sfalse" }
+}
+
+/// The handshake message in which a node states its name. The accepting node also includes its challenge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Introduction {
+    pub name: Atom,
+    pub(crate) challenge: Option<u32>,
+    pub capabilities: Capabilities,
+    is_complete: bool,
+}
+
+impl Introduction {
+    /// Encodes this node's introduction. On the accepting side, `challenge` holds this node's challenge and the
+    /// connecting node's capabilities.
+    pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
+        let mut out = vec![b'N'];
+        // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
+        let echoed = challenge.map_or(0, |(_, caller)| caller.0 & Capabilities::NAME_ME.0);
+        out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD | echoed).to_be_bytes());
+        out.extend(challenge.iter().flat_map(|(challenge, _)| challenge.to_be_bytes()));
+        out.extend(own.creation.to_be_bytes());
+        let name = own.name.as_str().as_bytes();
+        out.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
+        out.extend(name);
+        out
+    }
+
+    /// Parses the other node's introduction. `is_accepting` is true if the other node is the accepting side.
+    pub(crate) fn read(message: &[u8], is_accepting: bool) -> Option<Self> {
+        let (flags, mut rest) = message.strip_prefix(b"N")?.split_first_chunk()?;
+        let flags = u64::from_be_bytes(*flags);
+        let challenge;
+        (challenge, rest) = match rest.split_first_chunk() {
+            Some((challenge, rest)) if is_accepting => (Some(u32::from_be_bytes(*challenge)), rest),
+            _ => (None, rest),
+        };
+        let (_creation, rest) = rest.split_first_chunk::<4>()?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let name = std::str::from_utf8(rest.get(..u16::from_be_bytes(*length).into())?).ok()?;
+        let is_complete = flags & MANDATORY_DIGEST != 0 || flags & MANDATORY == MANDATORY;
+        Some(Self { name: Atom::new(name.to_owned()), challenge, capabilities: Capabilities(flags), is_complete })
+    }
+
+    /// Returns the reason why this node cannot talk to the other node, if there is one.
+    pub(crate) fn problem(&self) -> Option<&'static str> {
+        if !self.is_complete {
+            Some("it is older than OTP 25")
+        } else if !self.name.as_str().contains('@') {
+            Some("it has no name of its own; start it with `-sname` or `-name`")
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns a random challenge, which the other node must answer with a digest.
+pub(crate) fn challenge() -> u32 {
+    UnwrapErr(SysRng).random::<u32>()
+}
+
+/// Computes the digest that proves knowledge of the cookie.
+fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
+    Md5::new().chain_update(cookie).chain_update(challenge.to_string()).finalize().into()
+}
+
+/// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's challenge `ours`.
+pub(crate) fn reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
+    [&b"r"[..], &ours.to_be_bytes(), &digest(cookie, theirs)].concat()
+}
+
+/// Checks the reply to this node's challenge `ours`. Returns the other node's challenge if the digest is correct.
+pub(crate) fn check_reply(cookie: &str, ours: u32, message: &[u8]) -> Option<u32> {
+    let (theirs, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
+    is_same(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))
+}
+
+/// Answers the challenge of the connecting node.
+pub(crate) fn acknowledgement(cookie: &str, theirs: u32) -> Vec<u8> {
+    [&b"a"[..], &digest(cookie, theirs)].concat()
+}
+
+pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> bool {
+    message.strip_prefix(b"a").is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
+}
+
+/// Compares the proof with the digest in constant time.
+fn is_same(proof: &[u8], digest: &[u8; 16]) -> bool {
+    let differs = proof.iter().zip(digest).fold(0, |differs, (a, b)| differs | (a ^ b));
+    proof.len() == digest.len() && std::hint::black_box(differs) == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_sides_agree() {
+        let own =
+            Identity { name: Atom::new("a@localhost"), creation: 9, cookie: "monster".to_owned(), cookies: Vec::new() };
+        let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
+        assert_eq!((read.name.clone(), read.challenge, read.problem()), (own.name.clone(), None, None));
+        let read = Introduction::read(&Introduction::message(&own, Some((17, read.capabilities))), true).unwrap();
+        assert_eq!((read.name, read.challenge), (own.name, Some(17)));
+
+        let reply = reply("monster", 17, 18);
+        assert_eq!(check_reply("monster", 17, &reply), Some(18));
+        assert_eq!(check_reply("other", 17, &reply), None);
+        assert!(check_acknowledgement("monster", 18, &acknowledgement("monster", 18)));
+        assert!(!check_acknowledgement("monster", 18, &acknowledgement("other", 18)));
+        for (status, _) in STATUSES {
+            assert_eq!(Status::read(&status.message()), Some(status));
+        }
+    }
+
+    #[test]
+    fn the_digest_is_that_of_erlang() {
+        // The result of `erlang:md5("cookie" ++ "123456")`.
+        let expected = 0xbc78_69c5_8c4b_0ecb_b67d_96d5_034b_2627_u128;
+        assert_eq!(u128::from_be_bytes(digest("cookie", 123_456)), expected);
+    }
+
+    #[test]
+    fn no_bytes_break_it() {
+        let own = Identity { name: Atom::new("a@b"), creation: 9, cookie: String::new(), cookies: Vec::new() };
+        let whole = Introduction::message(&own, Some((1, Capabilities::SPAWN)));
+        for cut in 0..whole.len() {
+            assert_eq!(Introduction::read(&whole[..cut], true), None);
+            assert_eq!(check_reply("", 1, &whole[..cut]), None);
+            assert!(!check_acknowledgement("", 1, &whole[..cut]));
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Where a node accepts connections.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
+
+use tokio::net::TcpListener;
+
+use super::connect;
+
+/// The listening options of a node, as set by the flags of `erl`.
+#[derive(Clone, Debug, Default)]
+pub struct Listen {
+    /// Whether the node accepts no connections, from `-dist_listen false`.
+    pub is_off: bool,
+    /// The address to listen on, from `inet_dist_use_interface`.
+    pub interface: Option<IpAddr>,
+    /// The range of ports to try, from `inet_dist_listen_min` and `inet_dist_listen_max`.
+    pub ports: Option<RangeInclusive<u16>>,
+    /// The fixed port that all nodes use, from `-erl_epmd_port`. Such nodes need no EPMD.
+    pub(crate) node_port: Option<u16>,
+}
+
+impl Listen {
+    /// Listens on the first free port. If `host` resolves to a loopback address, the node listens only on that address
+    /// by default.
+    pub(super) async fn bind(&self, host: &str) -> io::Result<TcpListener> {
+        // A failed lookup is not an error, because other machines may be able to resolve the host name.
+        let loopback = connect::address(host).await.ok().filter(IpAddr::is_loopback);
+        let ip = self.interface.or(loopback).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let ports = self.node_port.map(|port| port..=port).or_else(|| self.ports.clone()).unwrap_or(0..=0);
+        for port in ports.clone() {
+            match TcpListener::bind((ip, port)).await {
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+                bound => return bound,
+            }
+        }
+        Err(io::Error::other(format!("{ip} has no free port from {} to {}", ports.start(), ports.end())))
+    }
+}

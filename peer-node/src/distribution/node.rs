@@ -1,0 +1,466 @@
+//! The public handle of this process as an Erlang node.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::io_thread;
+use peer_base::util::name;
+use peer_base::util::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use serde::Serialize;
+use tokio::net::TcpListener;
+use tokio::task::AbortHandle;
+
+use super::built_in::{self, BuiltIn};
+use super::call::{self, RemoteCall};
+use super::cluster::{Cluster, NodeMonitor};
+use super::control::{Control, Item};
+use super::encoded::{atom, tuple};
+use super::epmd::{self, Registration};
+use super::epmd_server::{self, Server};
+use super::functions::{self, Functions, execute_cast};
+use super::handshake::{self, Identity};
+use super::listen::Listen;
+use super::member::Member;
+use super::process::{Process, encode};
+use super::table::Sent;
+use super::user;
+use crate::diag::error::{Error, ErrorKind};
+use crate::term::{self, Atom, Pid, Reference};
+
+/// Makes this process a hidden node of an Erlang cluster. Other nodes connect to a hidden node only on request. OTP's
+/// `net_kernel:start/2`.
+///
+/// Other nodes can call the `#[remote]` functions of this process, and
+/// send messages to its [`Process`]es.
+///
+/// By default it uses an EPMD of its own: the nodes of a test never touch the EPMD of the machine, and leave no daemon.
+/// [`Erlang::cluster`](crate::erlang::Erlang::cluster) starts Erlang nodes that join the cluster. If you start `erl`
+/// yourself, set the environment variable `ERL_EPMD_PORT`, the same cookie, and `-start_epmd false`.
+///
+/// ```no_run
+/// use peer::erlang::{self, Erlang};
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let _store = peer::start(StartOptions::new().name("store").erlang(Erlang::new().cluster(&node))).await?;
+/// let sum: u64 = node.call("store@localhost", "lists", "sum", &([1, 2, 3],)).await?;
+/// assert_eq!(sum, 6);
+/// # Ok(()) }
+/// ```
+pub fn node() -> NodeOptions {
+    NodeOptions {
+        name: None,
+        cookie: None,
+        cookies: Vec::new(),
+        listen: Listen::default(),
+        epmd_port: None,
+        ticktime: timeouts::ticktime(),
+        functions: functions::of_this_process(),
+    }
+}
+
+/// The options of an Erlang node in this process. [`node()`] creates them.
+///
+/// ```
+/// use peer::erlang;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().name("mine").start().await?;
+/// assert_eq!(*node.name(), "mine@localhost");
+/// let other = erlang::node().name("mine").start().await;
+/// assert!(other.unwrap_err().is_name_in_use());
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+#[must_use = "options do nothing until `start`"]
+pub struct NodeOptions {
+    name: Option<String>,
+    cookie: Option<String>,
+    /// Pairs of node name and cookie, for nodes that do not use the default cookie.
+    #[doc(hidden)]
+    pub cookies: Vec<(String, String)>,
+    #[doc(hidden)]
+    pub listen: Listen,
+    epmd_port: Option<u16>,
+    ticktime: Duration,
+    functions: Arc<dyn Functions>,
+}
+
+impl NodeOptions {
+    /// Sets the name: `name@host`, or `name` alone for `name@localhost`. The default is a
+    /// [random name](crate::random_name) on `localhost`.
+    ///
+    /// The node listens on the loopback interface if its host resolves to a loopback address, and on all interfaces
+    /// otherwise.
+    pub fn name(mut self, name: impl Into<String>) -> Self {
+        self.name = Some(name.into());
+        self
+    }
+
+    /// Sets the cookie, which all nodes of a cluster share. A process that knows it can run any command on the Erlang
+    /// nodes. The default is random.
+    pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
+        self.cookie = Some(cookie.into());
+        self
+    }
+
+    /// Registers the node with the EPMD at this port of the local machine. The machine's standard EPMD uses port 4369.
+    /// By default, all nodes of this process share a private EPMD that stops when the last of them stops.
+    pub fn epmd_port(mut self, port: u16) -> Self {
+        self.epmd_port = Some(port);
+        self
+    }
+
+    /// Sets how long a connected node may be silent before it counts as lost. The actual time can differ by a quarter
+    /// of this value. The default is 60 s, and the minimum is 4 s. OTP's `net_ticktime`.
+    pub fn ticktime(mut self, ticktime: Duration) -> Self {
+        self.ticktime = ticktime;
+        self
+    }
+
+    /// Starts the node.
+    ///
+    /// # Errors
+    /// - An option is invalid ([`is_bad_option`](Error::is_bad_option)).
+    /// - Another node has the name ([`is_name_in_use`](Error::is_name_in_use)).
+    /// - EPMD does not answer.
+    pub async fn start(self) -> Result<Node, Error> {
+        let stopped = || Err(Error::new(ErrorKind::Io, OPERATION, "the I/O thread has stopped"));
+        io_thread::run(self.start_here()).await.unwrap_or_else(stopped)
+    }
+
+    /// Starts the node on the I/O thread.
+    async fn start_here(self) -> Result<Node, Error> {
+        let name = self.name.unwrap_or_else(|| name::random_name(None));
+        let full = if name.contains('@') { name } else { format!("{name}@localhost") };
+        let Some((name, host)) = full.split_once('@') else { return Err(invalid("name", &full, "it has no host")) };
+        if let Some(problem) = name::problem(name).or_else(|| name::problem(host)) {
+            return Err(invalid("name", &full, problem));
+        }
+        let cookie = self.cookie.unwrap_or_else(|| format!("{:032x}", UnwrapErr(SysRng).random::<u128>()));
+        if !(1..=255).contains(&cookie.len()) || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            return Err(invalid("cookie", "..", "a cookie has 1 to 255 printable ASCII characters"));
+        }
+        if self.ticktime < SHORTEST_TICKTIME {
+            return Err(invalid("ticktime", &format!("{:?}", self.ticktime), "the minimum is 4 s"));
+        }
+
+        let server = match self.epmd_port {
+            None => Some(epmd_server::shared().await.map_err(|error| failed("cannot start an EPMD", error))?),
+            Some(_) => None,
+        };
+        let epmd_port = self.epmd_port.or(server.as_ref().map(|server| server.port)).unwrap_or(epmd::EPMD_PORT);
+        let lookup = epmd::Lookup { epmd_port, node_port: self.listen.node_port };
+        let (listener, registration) = if self.listen.is_off {
+            (None, None)
+        } else {
+            let listener = self.listen.bind(host).await.map_err(|error| failed("cannot listen", error))?;
+            let address = listener.local_addr().map_err(|error| failed("cannot listen", error))?;
+            (Some(listener), register(name, address, lookup).await?)
+        };
+
+        let creation = registration.as_ref().map_or_else(handshake::creation, |registration| registration.creation);
+        let own = Identity { name: Atom::new(full.clone()), creation, cookie, cookies: self.cookies };
+        let functions = |cluster| Box::new(BuiltIn { cluster, others: self.functions }) as Box<dyn Functions>;
+        let cluster = Cluster::new(own, lookup, self.ticktime, functions);
+        built_in::serve(&cluster);
+        user::serve(&cluster);
+        let accepting = listener.map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
+        // A message to a registered name needs a sender pid, which this process provides.
+        let sender = Process::new(cluster.clone());
+        Ok(Node { cluster, sender, accepting, _registration: registration, _epmd: server })
+    }
+}
+
+const OPERATION: &str = "starting an Erlang node";
+
+fn failed(step: &str, error: io::Error) -> Error {
+    Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
+}
+
+/// Registers a node with EPMD. Returns `None` if the registration fails but the node has a fixed port, and so needs no
+/// EPMD.
+async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
+    let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
+    if address.ip().is_loopback() {
+        epmd_server::extend(epmd.port(), address.ip()).await.map_err(|error| failed("EPMD cannot listen", error))?;
+    }
+    match epmd::register(epmd, name, address.port()).await {
+        Ok(Some(registration)) => Ok(Some(registration)),
+        _ if lookup.node_port.is_some() => Ok(None),
+        Ok(None) => Err(Error::new(ErrorKind::NameInUse, OPERATION, format!("another node has the name `{name}`"))),
+        Err(error) => Err(failed(&format!("EPMD at {epmd} did not answer"), error)
+            .hint(format!("start EPMD with `epmd -daemon -port {}`", epmd.port()))),
+    }
+}
+
+fn invalid(option: &str, value: &str, problem: &str) -> Error {
+    Error::new(ErrorKind::BadOption, OPERATION, format!("invalid option `{option}: {value}`: {problem}"))
+}
+
+async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => drop(io_thread::spawn(cluster.clone().accept(stream))),
+            // `accept` most likely failed because this process is out of file descriptors, so wait before retrying.
+            Err(_) => Deadline::after(ACCEPT_AGAIN).passed().await,
+        }
+    }
+}
+
+impl std::fmt::Debug for NodeOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // Omit the cookie, because it is a secret.
+        let Self { name, epmd_port, ticktime, .. } = self;
+        let mut shown = f.debug_struct("NodeOptions");
+        shown.field("name", name).field("epmd_port", epmd_port).field("ticktime", ticktime).finish_non_exhaustive()
+    }
+}
+
+/// This process as an Erlang node. [`NodeOptions::start`] creates it.
+///
+/// Dropping this value stops the node, and ends all its connections and processes. Use [`stop`](Self::stop) to send
+/// queued messages first.
+///
+/// Operations connect to other nodes as needed, as in Erlang. A process can have several nodes.
+///
+/// ```
+/// use peer::erlang::{self, Atom};
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let first = erlang::node().start().await?;
+/// let second = erlang::node().cookie(first.cookie()).start().await?;
+/// let name = second.name().as_str();
+/// assert!(first.ping(name).await);
+/// assert_eq!(first.call::<Atom>(name, "erlang", "node", &()).await?, name);
+/// assert_eq!(first.nodes(), [second.name().clone()]);
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct Node {
+    cluster: Arc<Cluster>,
+    sender: Process,
+    accepting: Option<AbortHandle>,
+    _registration: Option<Registration>,
+    _epmd: Option<Arc<Server>>,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.accepting.iter().for_each(AbortHandle::abort);
+        self.cluster.close();
+    }
+}
+
+impl Node {
+    /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's `net_kernel:stop/0`.
+    pub async fn stop(self) {
+        // After the timeout, the remaining messages to a node that does not read are discarded.
+        let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
+    }
+
+    /// The full name, `name@host`. OTP's `node/0`.
+    pub fn name(&self) -> &Atom {
+        &self.cluster.own.name
+    }
+
+    /// Returns the cookie. You need it for nodes that [`Erlang::cluster`](crate::erlang::Erlang::cluster) does not
+    /// start. Note that other users of the machine can read a cookie that is passed on a command line.
+    pub fn cookie(&self) -> &str {
+        &self.cluster.own.cookie
+    }
+
+    /// The port of EPMD, for the environment variable `ERL_EPMD_PORT` of other nodes.
+    pub fn epmd_port(&self) -> u16 {
+        self.cluster.lookup.epmd_port
+    }
+
+    /// Returns the names, without the host part, of all nodes that are registered with this node's EPMD. OTP's
+    /// `net_adm:names/0`.
+    ///
+    /// # Errors
+    /// Fails if EPMD does not answer.
+    pub async fn names(&self) -> Result<Vec<String>, Error> {
+        self.cluster.names().await
+    }
+
+    /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's `net_kernel:connect_node/1`.
+    ///
+    /// # Errors
+    /// Fails if the node is not running, has a different cookie, or refuses the connection. The error message names the
+    /// cause.
+    pub async fn connect(&self, node: &str) -> Result<(), Error> {
+        self.cluster.connect(&Atom::new(node.to_owned())).await
+    }
+
+    /// Closes the connection to a node. Returns whether there was one. OTP's `disconnect_node/1`.
+    pub fn disconnect(&self, node: &str) -> bool {
+        self.cluster.disconnect(&Atom::new(node.to_owned()), "this node has disconnected")
+    }
+
+    /// The names of the connected nodes, in alphabetical order. OTP's `nodes(connected)`.
+    pub fn nodes(&self) -> Vec<Atom> {
+        self.cluster.nodes()
+    }
+
+    /// Whether a node answers. OTP's `net_adm:ping/1`.
+    pub async fn ping(&self, node: &str) -> bool {
+        let node = Atom::new(node.to_owned());
+        let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
+        let mut process = self.process();
+        process.ask(&node, &Item::Name(Atom::new("net_kernel")), &request, CALL).await.is_ok()
+    }
+
+    /// Returns a monitor that reports when `node` connects and disconnects. If the node is not connected now, the first
+    /// event is [`Down`](super::NodeEvent::Down), so call [`connect`](Self::connect) first. OTP's `monitor_node/2`.
+    ///
+    /// ```no_run
+    /// use peer::erlang::{self, NodeEvent};
+    /// # use std::time::Duration;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let node = erlang::node().start().await?;
+    /// node.connect("store@localhost").await?;
+    /// let mut store = node.monitor_node("store@localhost");
+    /// node.cast("store@localhost", "erlang", "halt", &()).await?;
+    /// assert!(matches!(store.next(Duration::from_secs(5)).await?, NodeEvent::Down { .. }));
+    /// # Ok(()) }
+    /// ```
+    pub fn monitor_node(&self, node: &str) -> NodeMonitor {
+        self.cluster.monitor(Some(Atom::new(node.to_owned())))
+    }
+
+    /// Reports when any node connects or disconnects, from now on. OTP's `net_kernel:monitor_nodes/1`.
+    pub fn monitor_nodes(&self) -> NodeMonitor {
+        self.cluster.monitor(None)
+    }
+
+    /// Calls a function on another node. The arguments are a tuple of serde values, such as `&(1, "two")`. OTP's
+    /// `erpc:call/4`. It corresponds to [`Peer::apply`](crate::Peer::apply), not to `Peer::call`.
+    ///
+    /// # Errors
+    /// - The function raises an exception ([`exception`](Error::exception)).
+    /// - The node is not connected ([`is_noconnection`](Error::is_noconnection)), or does not answer in time
+    ///   ([`is_timeout`](Error::is_timeout)).
+    /// - The result is not a `T` ([`is_codec`](Error::is_codec)).
+    pub fn call<T>(
+        &self,
+        node: &str,
+        module: &str,
+        function: &str,
+        arguments: &(impl Serialize + ?Sized),
+    ) -> RemoteCall<T> {
+        let (module, cluster) = (term::module(module), self.cluster.clone());
+        RemoteCall::new(cluster, node, [&module, function], call::arguments([&module, function], arguments))
+    }
+
+    /// Calls a function on another node, and does not wait for it. OTP's `erpc:cast/4`.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable, or if an argument cannot be encoded as an Erlang term.
+    pub async fn cast(
+        &self,
+        node: &str,
+        module: &str,
+        function: &str,
+        arguments: &(impl Serialize + ?Sized),
+    ) -> Result<(), Error> {
+        let (node, arguments) = (Atom::new(node.to_owned()), call::arguments([module, function], arguments)?);
+        self.cluster.reach(&node).await?;
+        let arguments = (3, execute_cast(&term::module(module), function, &arguments));
+        self.cluster.spawn(self.sender.pid(), &node, ["erpc", "execute_cast"], arguments, false, None);
+        Ok(())
+    }
+
+    /// Sends a message to a process. It is not an error if the process does not exist. OTP's `Pid ! Message`.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    pub async fn send(&self, to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?).await
+    }
+
+    /// Sends a message to the process that is registered as `name`. It is not an error if there is no such process.
+    /// OTP's `{Name, Node} ! Message`.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    pub async fn send_to_name(&self, node: &str, name: &str, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        if let Some(problem) = term::too_long(name) {
+            return Err(Error::new(ErrorKind::BadArg, "sending a message", problem));
+        }
+        let (node, name) = (Atom::new(node.to_owned()), Atom::new(name.to_owned()));
+        self.send_encoded(&node, &Item::Name(name), encode(message)?).await
+    }
+
+    /// Sends a message to a process alias. The message is dropped if the alias is inactive. OTP's `Alias ! Message`.
+    ///
+    /// # Errors
+    /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded as an Erlang term.
+    pub async fn send_to_alias(&self, alias: &Reference, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
+        let payload = encode(message)?;
+        self.cluster.reach(&alias.node).await?;
+        let control = Control::SendToAlias { from: self.sender.pid().clone(), alias: alias.clone() };
+        self.cluster.route(vec![Sent { node: alias.node.clone(), control, payload }]);
+        Ok(())
+    }
+
+    pub(crate) async fn send_encoded(&self, node: &Atom, to: &Item, message: Vec<u8>) -> Result<(), Error> {
+        self.cluster.reach(node).await?;
+        let control = match to.clone() {
+            Item::Pid(to) => Control::Send { to },
+            Item::Name(name) => Control::SendToName { from: self.sender.pid().clone(), name },
+        };
+        self.cluster.route(vec![Sent { node: node.clone(), control, payload: message }]);
+        Ok(())
+    }
+
+    #[doc(hidden)]
+    pub fn member(&self) -> Member {
+        Member(Arc::clone(&self.cluster))
+    }
+
+    /// Creates a process of this node. OTP's `spawn/1`.
+    pub fn process(&self) -> Process {
+        Process::new(self.cluster.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::NodeEvent;
+    use super::*;
+    use peer_base::util::threads;
+
+    /// The restarted node connects before the other node has noticed that the first incarnation is gone.
+    #[test]
+    fn a_node_that_starts_again_replaces_its_old_connection() {
+        let test = async {
+            let stays = node().start().await.unwrap();
+            let first = node().cookie(stays.cookie()).start().await.unwrap();
+            first.connect(stays.name().as_str()).await.unwrap();
+            let mut events = stays.monitor_node(first.name().as_str());
+
+            // Use a second EPMD, so that both incarnations can have the same name at the same time.
+            let server = epmd_server::start().await.unwrap();
+            let [own, other] =
+                [stays.epmd_port(), server.port].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+            let (name, _) = stays.name().as_str().split_once('@').unwrap();
+            let port = epmd::find(own, name).await.unwrap().unwrap();
+            let _registration = epmd::register(other, name, port).await.unwrap().unwrap();
+            let again = node().name(first.name().as_str()).cookie(stays.cookie()).epmd_port(server.port);
+            let again = again.start().await.unwrap();
+            again.connect(stays.name().as_str()).await.unwrap();
+            assert!(again.ping(stays.name().as_str()).await);
+            assert!(matches!(events.next(CALL).await.unwrap(), NodeEvent::Down { .. }));
+            assert!(matches!(events.next(CALL).await.unwrap(), NodeEvent::Up(_)));
+            assert_eq!(stays.nodes(), [first.name().clone()]);
+            while !first.nodes().is_empty() {
+                tokio::task::yield_now().await;
+            }
+        };
+        threads::block_on(io_thread::run(test)).unwrap();
+    }
+}

@@ -1,0 +1,236 @@
+//! Tracks which other nodes are connected or connecting, and decides which attempt wins when two nodes connect to each
+//! other at the same time.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::connection::Connection;
+use super::handshake::Status;
+use crate::diag::error::Error;
+use crate::term::Atom;
+
+/// Receives the result of an attempt to connect.
+pub(super) type Waiter = oneshot::Receiver<Result<(), Error>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    nodes: HashMap<Atom, Peer>,
+    last_attempt: u64,
+    is_closed: bool,
+}
+
+/// The connection state of another node. It can have both a connection and an attempt, if the node restarted before its
+/// old connection was found to be lost.
+#[derive(Debug, Default)]
+struct Peer {
+    connection: Option<Arc<Connection>>,
+    attempt: Option<Attempt>,
+    waiters: Vec<oneshot::Sender<Result<(), Error>>>,
+}
+
+#[derive(Debug)]
+struct Attempt {
+    number: u64,
+    /// Whether this node initiated the attempt, rather than the other node.
+    is_ours: bool,
+}
+
+/// What the caller must do next to get a connection to a node.
+#[derive(Debug)]
+pub(super) enum Next {
+    Nothing,
+    Wait(Waiter),
+    /// Open a new connection. The number identifies this attempt.
+    Dial(u64, Waiter),
+}
+
+impl Peers {
+    fn next_attempt(&mut self, is_ours: bool) -> Attempt {
+        self.last_attempt += 1;
+        Attempt { number: self.last_attempt, is_ours }
+    }
+
+    /// Begins an attempt to connect, unless the node is connected or about to be.
+    pub(super) fn connect(&mut self, node: &Atom) -> Next {
+        if self.is_closed {
+            // Return a waiter whose sender is already dropped, so that awaiting it fails.
+            return Next::Wait(oneshot::channel().1);
+        }
+        let attempt = self.next_attempt(true);
+        let number = attempt.number;
+        let peer = self.nodes.entry(node.clone()).or_default();
+        if peer.connection.is_some() {
+            return Next::Nothing;
+        }
+        let (waiter, result) = oneshot::channel();
+        peer.waiters.push(waiter);
+        if peer.attempt.is_some() {
+            return Next::Wait(result);
+        }
+        peer.attempt = Some(attempt);
+        Next::Dial(number, result)
+    }
+
+    /// Decides how to answer an incoming connection from `node`. Returns the status, and the attempt number unless the
+    /// attempt is rejected.
+    pub(super) fn admit(&mut self, own: &Atom, node: &Atom) -> (Status, Option<u64>) {
+        if self.is_closed || own == node {
+            return (Status::NotAllowed, None);
+        }
+        let attempt = self.next_attempt(false);
+        let number = attempt.number;
+        let peer = self.nodes.entry(node.clone()).or_default();
+        let status = match &peer.attempt {
+            _ if peer.connection.is_some() => Status::Alive,
+            // Both nodes compare the two names, so they agree on which attempt wins.
+            Some(Attempt { is_ours: true, .. }) if own.as_str() > node.as_str() => return (Status::Nok, None),
+            Some(Attempt { is_ours: true, .. }) => Status::OkSimultaneous,
+            _ => Status::Ok,
+        };
+        peer.attempt = Some(attempt);
+        (status, Some(number))
+    }
+
+    /// Whether attempt `number` is still the current attempt for `node`.
+    pub(super) fn is_current(&self, node: &Atom, number: u64) -> bool {
+        let attempt = self.nodes.get(node).and_then(|peer| peer.attempt.as_ref());
+        attempt.is_some_and(|attempt| attempt.number == number)
+    }
+
+    /// Makes attempt `number` the current one, even if a later attempt of this node has replaced it. This is needed
+    /// once the other node has accepted the attempt, because that node refuses other attempts until this one ends.
+    /// Returns false if no outgoing attempt is pending any more.
+    pub(super) fn prefer(&mut self, node: &Atom, number: u64) -> bool {
+        let attempt = self.nodes.get_mut(node).and_then(|peer| peer.attempt.as_mut());
+        let Some(attempt) = attempt.filter(|attempt| attempt.is_ours) else { return false };
+        attempt.number = number;
+        true
+    }
+
+    /// Records the connection of an attempt. Returns false if another attempt has replaced it.
+    pub(super) fn up(&mut self, node: &Atom, number: u64, connection: &Arc<Connection>) -> bool {
+        if !self.is_current(node, number) {
+            return false;
+        }
+        let peer = self.nodes.entry(node.clone()).or_default();
+        peer.attempt = None;
+        peer.connection = Some(connection.clone());
+        for waiter in peer.waiters.drain(..) {
+            // The send fails if the waiter has given up, which is harmless.
+            let _ = waiter.send(Ok(()));
+        }
+        true
+    }
+
+    /// Records that an attempt has failed, unless another one has replaced it.
+    pub(super) fn fail(&mut self, node: &Atom, number: u64, error: &Error) {
+        if !self.is_current(node, number) {
+            return;
+        }
+        let Some(peer) = self.nodes.get_mut(node) else { return };
+        peer.attempt = None;
+        for waiter in peer.waiters.drain(..) {
+            // The send fails if the waiter has given up, which is harmless.
+            let _ = waiter.send(Err(error.clone()));
+        }
+        self.forget(node);
+    }
+
+    /// Removes and returns the connection to `node`. If `only` is given, does so only if `only` is still the current
+    /// connection.
+    pub(super) fn take(&mut self, node: &Atom, only: Option<&Arc<Connection>>) -> Option<Arc<Connection>> {
+        let peer = self.nodes.get_mut(node)?;
+        let is_meant = |connection: &mut Arc<Connection>| only.is_none_or(|only| Arc::ptr_eq(only, connection));
+        let taken = peer.connection.take_if(is_meant);
+        self.forget(node);
+        taken
+    }
+
+    fn forget(&mut self, node: &Atom) {
+        if self.nodes.get(node).is_some_and(|peer| peer.connection.is_none() && peer.attempt.is_none()) {
+            self.nodes.remove(node);
+        }
+    }
+
+    pub(super) fn connection(&self, node: &Atom) -> Option<Arc<Connection>> {
+        self.nodes.get(node)?.connection.clone()
+    }
+
+    pub(super) fn connections(&self) -> Vec<Arc<Connection>> {
+        self.nodes.values().filter_map(|peer| peer.connection.clone()).collect()
+    }
+
+    /// The names of the connected nodes, in alphabetical order.
+    pub(super) fn names(&self) -> Vec<Atom> {
+        let connected = self.nodes.iter().filter(|(_, peer)| peer.connection.is_some());
+        let mut names: Vec<_> = connected.map(|(name, _)| name.clone()).collect();
+        names.sort();
+        names
+    }
+
+    /// Closes all connections, and refuses new ones.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        for (_, peer) in self.nodes.drain() {
+            if let Some(connection) = peer.connection {
+                connection.close();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::diag::error::ErrorKind;
+
+    fn names() -> [Atom; 2] {
+        ["a@host", "b@host"].map(Atom::new)
+    }
+
+    #[test]
+    fn of_two_simultaneous_attempts_the_greater_name_wins() {
+        let [small_name, large_name] = names();
+        let (mut small, mut large) = (Peers::default(), Peers::default());
+        assert!(matches!(small.connect(&large_name), Next::Dial(1, _)));
+        assert!(matches!(small.connect(&large_name), Next::Wait(_)));
+        assert!(matches!(large.connect(&small_name), Next::Dial(1, _)));
+        assert_eq!(large.admit(&large_name, &small_name), (Status::Nok, None));
+        let (status, number) = small.admit(&small_name, &large_name);
+        assert_eq!(status, Status::OkSimultaneous);
+        assert!(!small.is_current(&large_name, 1) && small.is_current(&large_name, number.unwrap()));
+        assert!(large.is_current(&small_name, 1));
+    }
+
+    #[test]
+    fn an_accepted_attempt_replaces_a_later_one() {
+        let [_, name] = names();
+        let mut peers = Peers::default();
+        let connection = |peers: &mut Peers| match peers.connect(&name) {
+            Next::Dial(number, _) => number,
+            next => panic!("{next:?}"),
+        };
+        let first = connection(&mut peers);
+        peers.fail(&name, first, &Error::new(ErrorKind::Io, "", ""));
+        assert!(!peers.prefer(&name, first));
+        let second = connection(&mut peers);
+        assert!(peers.prefer(&name, first) && !peers.is_current(&name, second));
+    }
+
+    #[test]
+    fn a_failure_reaches_all_who_wait() {
+        let [_, name] = names();
+        let mut peers = Peers::default();
+        let Next::Dial(number, first) = peers.connect(&name) else { panic!() };
+        let Next::Wait(second) = peers.connect(&name) else { panic!() };
+        peers.fail(&name, number + 1, &Error::new(ErrorKind::Io, "", "another attempt"));
+        peers.fail(&name, number, &Error::new(ErrorKind::Io, "", "this attempt"));
+        for waiter in [first, second] {
+            let error = peer_base::util::threads::block_on(waiter).unwrap().unwrap_err();
+            assert!(error.to_string().contains("this attempt"));
+        }
+        assert!(peers.nodes.is_empty());
+    }
+}

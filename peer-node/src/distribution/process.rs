@@ -1,0 +1,332 @@
+//! A process of this node, as Erlang sees it: a pid and a mailbox.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, Deadline};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+use super::cluster::Cluster;
+use super::control::{Control, Item};
+use super::encoded::atom;
+use super::gen_server::{self, Caller, Request};
+use super::table::{Event, Sent};
+use crate::diag::error::{Error, ErrorKind};
+use crate::term::{self, Atom, Pid, Reference, Term};
+
+/// A process of an Erlang [`Node`](super::Node): other nodes can send it messages, link to it and monitor it.
+///
+/// [`Node::process`](super::Node::process) creates a process, and dropping it ends it with the reason `normal`. Unlike
+/// an ordinary Erlang process, it does not exit when a linked process exits. Instead it receives a [`Signal`], as with
+/// `trap_exit`.
+///
+/// ```
+/// use peer::erlang::{self, Atom, Pid};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let (mut server, mut client) = (node.process(), node.process());
+/// server.register("server")?;
+/// node.send_to_name(node.name().as_str(), "server", &(Atom::new("ping"), client.pid())).await?;
+/// let (_, from): (Atom, Pid) = server.receive(Duration::from_secs(5)).await?;
+/// node.send(&from, &Atom::new("pong")).await?;
+/// assert_eq!(client.receive::<Atom>(Duration::from_secs(5)).await?, "pong");
+/// # Ok(()) }
+/// ```
+#[derive(Debug)]
+pub struct Process {
+    cluster: Arc<Cluster>,
+    pid: Pid,
+    events: UnboundedReceiver<Event>,
+    /// Events that arrived while the caller was waiting for a different kind of event.
+    held: VecDeque<Event>,
+}
+
+/// A notification that a linked or monitored process has exited.
+///
+/// ```
+/// use peer::erlang::{self, Atom, Signal, Term};
+/// # use std::time::Duration;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let node = erlang::node().start().await?;
+/// let (mut watcher, watched) = (node.process(), node.process());
+/// let monitor = watcher.monitor(watched.pid()).await?;
+/// watched.end(&Atom::new("finished"))?;
+/// let reason = Term::Atom(Atom::new("finished"));
+/// assert_eq!(watcher.signal(Duration::from_secs(5)).await?, Signal::Down { reference: monitor, reason });
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Signal {
+    /// A linked process has exited, or a process has sent an exit signal. OTP's `{'EXIT', From, Reason}`.
+    Exit {
+        /// The process that exited or sent the signal.
+        from: Pid,
+        /// The exit reason. It is `noconnection` if the connection to the process's node was lost.
+        reason: Term,
+    },
+    /// A monitored process has ended. OTP's `{'DOWN', Reference, process, _, Reason}`.
+    Down {
+        /// The reference that [`Process::monitor`] returned.
+        reference: Reference,
+        /// The exit reason. It is `noproc` if the process did not exist, and `noconnection` if the connection to its
+        /// node was lost.
+        reason: Term,
+    },
+}
+
+impl Process {
+    pub(super) fn new(cluster: Arc<Cluster>) -> Self {
+        let (inbox, events) = unbounded_channel();
+        let pid = cluster.create(inbox);
+        Self { cluster, pid, events, held: VecDeque::new() }
+    }
+
+    /// The identifier of the process.
+    pub fn pid(&self) -> &Pid {
+        &self.pid
+    }
+
+    /// Registers the process under `name` on this node. A process can have several names. OTP's `register/2`.
+    ///
+    /// # Errors
+    /// Fails if another process of this node has the name ([`is_name_in_use`](Error::is_name_in_use)).
+    pub fn register(&self, name: &str) -> Result<(), Error> {
+        if self.cluster.table.lock().register(Atom::new(name.to_owned()), &self.pid) {
+            return Ok(());
+        }
+        let operation = format!("registering the name `{name}`");
+        Err(Error::new(ErrorKind::NameInUse, operation, "the name is already in use, or the node has stopped"))
+    }
+
+    /// Waits for the next message.
+    ///
+    /// # Errors
+    /// Fails if no message arrives within `timeout`, or if the message is not a `T` ([`is_codec`](Error::is_codec)). A
+    /// message that is not a `T` is lost, so receive a [`Term`] if messages can have several shapes.
+    pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
+        let message = self.message(Deadline::of_user(timeout)).await.ok_or_else(|| self.silent(timeout, "message"))?;
+        self.decode(&message)
+    }
+
+    /// Waits for the next `gen_server:call` or `GenServer.call`, and returns its caller and its request. Other messages
+    /// stay in the mailbox. [`Caller`] has an example.
+    ///
+    /// # Errors
+    /// Fails if no call arrives within `timeout`, or if its request is not a `T` ([`is_codec`](Error::is_codec)).
+    pub async fn receive_call<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<(Caller, T), Error> {
+        let is_call = |event: &Event| match event {
+            Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
+            _ => false,
+        };
+        let Some(Event::Message(message)) = self.next(Deadline::of_user(timeout), is_call).await else {
+            return Err(self.silent(timeout, "call"));
+        };
+        self.decode(&message).map(|(_, caller, request): (Atom, _, _)| (caller, request))
+    }
+
+    /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
+    ///
+    /// # Errors
+    /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang term.
+    pub async fn reply<T: Serialize + ?Sized>(&self, caller: &Caller, answer: &T) -> Result<(), Error> {
+        let reply = caller.reply(&self.pid, &encode(answer)?);
+        self.cluster.reach(&reply.node).await?;
+        self.cluster.route(vec![reply]);
+        Ok(())
+    }
+
+    fn decode<T: DeserializeOwned>(&self, message: &[u8]) -> Result<T, Error> {
+        let wanted = std::any::type_name::<T>();
+        term::decode(message).map_err(|problem| {
+            let shown = Term::decode(message).map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
+            self.error(ErrorKind::Codec, format!("cannot decode the message {shown} as `{wanted}`: {problem}"))
+        })
+    }
+
+    /// Waits until a linked or monitored process exits.
+    ///
+    /// # Errors
+    /// Fails if no signal arrives within `timeout`.
+    pub async fn signal(&mut self, timeout: Duration) -> Result<Signal, Error> {
+        let is_signal = |event: &Event| matches!(event, Event::Exit { .. } | Event::Down { .. });
+        let event = self.next(Deadline::of_user(timeout), is_signal).await;
+        let reason = |reason: Vec<u8>| Term::decode(&reason).unwrap_or(Term::Binary(reason));
+        match event {
+            Some(Event::Exit { from, reason: why }) => Ok(Signal::Exit { from, reason: reason(why) }),
+            Some(Event::Down { reference, reason: why, .. }) => Ok(Signal::Down { reference, reason: reason(why) }),
+            _ => Err(self.silent(timeout, "exit")),
+        }
+    }
+
+    fn error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
+        Error::new(kind, format!("receiving at the process {}", self.pid), what)
+    }
+
+    fn silent(&self, timeout: Duration, what: &str) -> Error {
+        if !self.cluster.table.lock().is_alive(&self.pid) {
+            let what = "the process has ended: its node has stopped, or another process has killed it";
+            return self.error(ErrorKind::NoProcess(None), what);
+        }
+        self.error(ErrorKind::Timeout, format!("no {what} within {}", timeouts::display(timeout)))
+    }
+
+    /// Links this process to `other`, which can be on any node. If `other` exits, this process receives
+    /// [`Signal::Exit`]. If this process exits, `other` receives an exit signal. OTP's `link/1`.
+    ///
+    /// # Errors
+    /// Fails if the node of `other` is unreachable.
+    pub async fn link(&self, other: &Pid) -> Result<(), Error> {
+        self.cluster.reach(&other.node).await?;
+        let sent = self.cluster.table.lock().link(&self.pid, other);
+        self.cluster.route(sent);
+        Ok(())
+    }
+
+    /// Removes a link. OTP's `unlink/1`.
+    pub fn unlink(&self, other: &Pid) {
+        let sent = self.cluster.table.lock().unlink(&self.pid, other);
+        self.cluster.route(sent);
+    }
+
+    /// Monitors `other`, which can be on any node. When `other` exits, this process receives [`Signal::Down`] with the
+    /// returned reference. OTP's `monitor/2`.
+    ///
+    /// # Errors
+    /// Fails if the node of `other` is unreachable.
+    pub async fn monitor(&self, other: &Pid) -> Result<Reference, Error> {
+        self.watch(&other.node, Item::Pid(other.clone())).await
+    }
+
+    /// Like [`monitor`](Self::monitor), but identifies the process by its registered name on `node`.
+    ///
+    /// # Errors
+    /// Fails if `node` is unreachable.
+    pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
+        self.watch(&Atom::new(node.to_owned()), Item::Name(Atom::new(name.to_owned()))).await
+    }
+
+    #[doc(hidden)]
+    pub async fn watch(&self, node: &Atom, item: Item) -> Result<Reference, Error> {
+        self.cluster.reach(node).await?;
+        Ok(self.watch_connected(node, item))
+    }
+
+    /// Monitors `item` without connecting to `node`. If the node is not connected, a `Down` event is queued after the
+    /// messages that have already arrived.
+    #[doc(hidden)]
+    pub fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
+        let reference = self.cluster.table.lock().watch(&self.pid, node, item.clone());
+        let control = Control::Monitor { from: self.pid.clone(), item, reference: reference.clone() };
+        self.cluster.route(vec![Sent { node: node.clone(), control, payload: Vec::new() }]);
+        reference
+    }
+
+    /// Removes a monitor. A signal that has already arrived is not discarded. OTP's `demonitor/1`.
+    pub fn demonitor(&self, reference: &Reference) {
+        let sent = self.cluster.table.lock().demonitor(&self.pid, reference);
+        self.cluster.route(sent);
+    }
+
+    /// Sends an exit signal to another process, which exits unless it traps exits. The reason `kill` cannot be trapped.
+    /// OTP's `exit/2`.
+    ///
+    /// # Errors
+    /// Fails if the node of `other` is unreachable, or if the reason cannot be encoded as an Erlang term.
+    pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
+        let reason = encode(reason)?;
+        self.cluster.reach(&other.node).await?;
+        let exit = Control::Exit { from: self.pid.clone(), to: other.clone() };
+        self.cluster.route(vec![Sent::new(other, exit, reason)]);
+        Ok(())
+    }
+
+    /// Ends this process. Its links and monitors receive the reason. OTP's `exit/1`.
+    ///
+    /// # Errors
+    /// Fails if the reason cannot be encoded as an Erlang term.
+    pub fn end<T: Serialize + ?Sized>(self, reason: &T) -> Result<(), Error> {
+        self.cluster.end(&self.pid, &encode(reason)?);
+        Ok(())
+    }
+
+    /// Waits for the next encoded message.
+    #[doc(hidden)]
+    pub async fn message(&mut self, deadline: Deadline) -> Option<Vec<u8>> {
+        match self.next(deadline, |event| matches!(event, Event::Message(_))).await {
+            Some(Event::Message(message)) => Some(message),
+            _ => None,
+        }
+    }
+
+    /// Waits for the next event for which `wanted` returns true, and keeps other events for later calls. Returns `None`
+    /// if the deadline passes or the process has ended.
+    #[doc(hidden)]
+    pub async fn next(&mut self, deadline: Deadline, wanted: impl Fn(&Event) -> bool) -> Option<Event> {
+        if let Some(at) = self.held.iter().position(&wanted) {
+            return self.held.remove(at);
+        }
+        loop {
+            let event = io_thread::within(deadline, self.events.recv()).await??;
+            if wanted(&event) {
+                return Some(event);
+            }
+            if !matches!(event, Event::Spawned { .. }) {
+                self.held.push_back(event);
+            }
+        }
+    }
+
+    /// Calls a server, and returns its encoded reply. OTP's `gen_server:call/3`.
+    #[doc(hidden)]
+    pub async fn ask(
+        &mut self,
+        node: &Atom,
+        server: &Item,
+        request: &[u8],
+        timeout: Duration,
+    ) -> Result<Vec<u8>, Error> {
+        let failed = |kind, what: String| Error::new(kind, "calling a server", what).on(node.as_str());
+        let monitor = self.watch(node, server.clone()).await?;
+        let from = self.pid.clone();
+        let control = match server.clone() {
+            Item::Pid(to) => Control::Send { to },
+            Item::Name(name) => Control::SendToName { from: from.clone(), name },
+        };
+        let payload = gen_server::call(&from, &monitor, request);
+        self.cluster.route(vec![Sent { node: node.clone(), control, payload }]);
+        let is_answer = |event: &Event| match event {
+            Event::Message(message) => gen_server::answer(&monitor, message).is_some(),
+            Event::Down { reference, .. } => *reference == monitor,
+            _ => false,
+        };
+        let answer = self.next(Deadline::of_user(timeout), is_answer).await;
+        self.demonitor(&monitor);
+        match answer {
+            Some(Event::Message(message)) => Ok(gen_server::answer(&monitor, &message).unwrap_or_default().to_vec()),
+            Some(Event::Down { reason, .. }) => {
+                let reason = Term::decode(&reason).map_or_else(|problem| problem.to_string(), |term| term.to_string());
+                Err(failed(ErrorKind::NoConnection(None), format!("the server is gone: {reason}")))
+            }
+            _ => Err(failed(ErrorKind::Timeout, format!("no reply within {}", timeouts::display(timeout)))),
+        }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.cluster.end(&self.pid, &atom("normal"));
+    }
+}
+
+/// Encodes a serde value as an Erlang term.
+pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
+    let mut bytes = Vec::new();
+    term::append(value, &mut bytes).map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem))?;
+    Ok(bytes)
+}

@@ -1,0 +1,408 @@
+//! The table of this node's processes, with their names, links and monitors. The table does no I/O: each change returns
+//! the control messages that must be sent.
+
+use std::collections::{HashMap, HashSet};
+
+use peer_base::util::buffers;
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::control::{Control, Item};
+use super::encoded::atom;
+use crate::term::reader::Reader;
+use crate::term::{Atom, Pid, Reference};
+
+/// An event that a process receives. The terms are encoded without the version byte.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    Message(Vec<u8>),
+    /// A linked process has exited, or a process has sent an exit signal.
+    Exit {
+        from: Pid,
+        reason: Vec<u8>,
+    },
+    /// A monitored process has ended.
+    Down {
+        reference: Reference,
+        item: Item,
+        reason: Vec<u8>,
+    },
+    /// The process of a spawn request has started. Its exit arrives later as an [`Event::Down`].
+    Spawned {
+        request: Reference,
+    },
+}
+
+/// An outgoing control message with its destination node, which can be the local node.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) node: Atom,
+    pub(super) control: Control,
+    pub(super) payload: Vec<u8>,
+}
+
+impl Sent {
+    /// Creates a message that is addressed to the node on which `pid` runs.
+    pub(super) fn new(pid: &Pid, control: Control, payload: Vec<u8>) -> Self {
+        Self { node: pid.node.clone(), control, payload }
+    }
+}
+
+#[derive(Debug)]
+struct Process {
+    inbox: UnboundedSender<Event>,
+    links: HashSet<Pid>,
+    /// The ID of each unlink request that the other process has not yet acknowledged.
+    unlinks: HashMap<Pid, u64>,
+    /// The processes that monitor this process, each with the pid or name by which it referred to this process.
+    watchers: HashMap<Reference, (Pid, Item)>,
+    /// The processes that this process monitors. A process whose spawn request is still pending is recorded with an
+    /// empty name.
+    watched: HashMap<Reference, (Atom, Item)>,
+}
+
+#[derive(Debug)]
+pub(super) struct Table {
+    node: Atom,
+    creation: u32,
+    last_process: u64,
+    last_reference: u64,
+    processes: HashMap<(u32, u32), Process>,
+    names: HashMap<Atom, (u32, u32)>,
+    /// Whether the node has stopped. No new processes are added after that.
+    is_closed: bool,
+}
+
+impl Table {
+    pub(super) fn new(node: Atom, creation: u32) -> Self {
+        let (processes, names) = Default::default();
+        Self { node, creation, last_process: 0, last_reference: 0, processes, names, is_closed: false }
+    }
+
+    /// Creates a process, whose events arrive at `inbox`.
+    pub(super) fn create(&mut self, inbox: UnboundedSender<Event>) -> Pid {
+        self.last_process += 1;
+        let number = self.last_process;
+        // Split the counter into `id` (low half) and `serial` (high half). Since OTP 24, both have 32 bits in the
+        // distribution protocol.
+        #[expect(clippy::cast_possible_truncation, reason = "it splits the number")]
+        let (id, serial) = (number as u32, (number >> 32) as u32);
+        if !self.is_closed {
+            let (links, unlinks, watchers, watched) = Default::default();
+            self.processes.insert((id, serial), Process { inbox, links, unlinks, watchers, watched });
+        }
+        Pid { node: self.node.clone(), id, serial, creation: self.creation }
+    }
+
+    pub(super) fn reference(&mut self) -> Reference {
+        self.last_reference += 1;
+        let number = self.last_reference;
+        // The first number of an Erlang reference holds only 18 bits.
+        let parts = [number & 0x3_ffff, (number >> 18) & 0xffff_ffff, number >> 50];
+        let numbers = parts.iter().map(|part| u32::try_from(*part).unwrap_or_default()).collect();
+        Reference { node: self.node.clone(), creation: self.creation, numbers }
+    }
+
+    /// Gives a process a name. Returns whether the name was free and the process exists.
+    pub(super) fn register(&mut self, name: Atom, pid: &Pid) -> bool {
+        let is_free = !self.names.contains_key(&name) && self.find(pid).is_some();
+        if is_free {
+            self.names.insert(name, (pid.id, pid.serial));
+        }
+        is_free
+    }
+
+    pub(super) fn whereis(&self, name: &Atom) -> Option<Pid> {
+        let (id, serial) = *self.names.get(name)?;
+        Some(Pid { node: self.node.clone(), id, serial, creation: self.creation })
+    }
+
+    pub(super) fn is_alive(&mut self, pid: &Pid) -> bool {
+        self.find(pid).is_some()
+    }
+
+    fn find(&mut self, pid: &Pid) -> Option<&mut Process> {
+        let is_ours = pid.node == self.node && pid.creation == self.creation;
+        self.processes.get_mut(&(pid.id, pid.serial)).filter(|_| is_ours)
+    }
+
+    fn find_item(&mut self, item: &Item) -> Option<&mut Process> {
+        match item {
+            Item::Pid(pid) => self.find(pid),
+            Item::Name(name) => self.processes.get_mut(self.names.get(name)?),
+        }
+    }
+
+    /// Delivers an event to a process. The event is dropped if the process has ended.
+    fn deliver(&mut self, pid: &Pid, event: Event) {
+        if let Some(process) = self.find(pid) {
+            // The send fails for a process that only runs one function, because nothing reads its inbox.
+            let _ = process.inbox.send(event);
+        }
+    }
+
+    /// Handles a control message for a process of this node.
+    pub(super) fn receive(&mut self, control: Control, payload: Vec<u8>) -> Vec<Sent> {
+        match control {
+            Control::Send { to } => self.deliver(&to, Event::Message(payload)),
+            Control::SendToName { name, .. } => {
+                if let Some(pid) = self.whereis(&name) {
+                    self.deliver(&pid, Event::Message(payload));
+                }
+            }
+            Control::Link { from, to } => {
+                let Some(process) = self.find(&to) else {
+                    let exit = Control::LinkExit { from: to, to: from.clone() };
+                    return vec![Sent::new(&from, exit, atom("noproc"))];
+                };
+                // Ignore the link if our unlink request is still in flight, because that request will remove the link
+                // on the other side.
+                if !process.unlinks.contains_key(&from) {
+                    process.links.insert(from);
+                }
+            }
+            Control::Unlink { id, from, to } => {
+                if let Some(process) = self.find(&to) {
+                    process.links.remove(&from);
+                }
+                let answer = Control::Unlinked { id, from: to, to: from.clone() };
+                return vec![Sent::new(&from, answer, Vec::new())];
+            }
+            Control::LinkExit { from, to } => {
+                if self.find(&to).is_some_and(|process| process.links.remove(&from)) {
+                    return self.exit(from, &to, payload);
+                }
+            }
+            Control::Exit { from, to } if is_atom(&payload, "kill") => {
+                self.deliver(&to, Event::Exit { from, reason: atom("killed") });
+                return self.end(&to, &atom("killed"));
+            }
+            Control::Exit { from, to } => return self.exit(from, &to, payload),
+            Control::Monitor { from, item, reference } => {
+                let Some(process) = self.find_item(&item) else {
+                    let down = Control::Down { item, to: from.clone(), reference };
+                    return vec![Sent::new(&from, down, atom("noproc"))];
+                };
+                process.watchers.insert(reference, (from, item));
+            }
+            Control::Demonitor { item, reference, .. } => {
+                if let Some(process) = self.find_item(&item) {
+                    process.watchers.remove(&reference);
+                }
+            }
+            Control::Down { item, to, reference } => {
+                if self.find(&to).is_some_and(|process| process.watched.remove(&reference).is_some()) {
+                    self.deliver(&to, Event::Down { reference, item, reason: payload });
+                }
+            }
+            Control::Spawned { request, to, result, .. } => return self.spawned(request, to, result),
+            Control::Unlinked { id, from, to } => {
+                if let Some(process) = self.find(&to).filter(|process| process.unlinks.get(&from) == Some(&id)) {
+                    process.unlinks.remove(&from);
+                }
+            }
+            // The table handles neither: `Cluster` handles spawn requests, and local processes have no aliases.
+            Control::Spawn(_) | Control::SendToAlias { .. } => {}
+        }
+        Vec::new()
+    }
+
+    /// Delivers an exit signal. A process that runs one function has no inbox, and so does not trap exits.
+    fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
+        if self.find(to).is_some_and(|process| process.inbox.is_closed()) && !is_atom(&reason, "normal") {
+            return self.end(to, &reason);
+        }
+        self.deliver(to, Event::Exit { from, reason });
+        Vec::new()
+    }
+
+    fn spawned(&mut self, request: Reference, to: Pid, result: Result<Pid, Atom>) -> Vec<Sent> {
+        let watched = self.find(&to).and_then(|process| process.watched.get_mut(&request));
+        match (watched, result) {
+            (Some((_, item)), Ok(pid)) => {
+                *item = Item::Pid(pid);
+                self.deliver(&to, Event::Spawned { request });
+            }
+            // The process that sent the spawn request has ended, so remove its monitor.
+            (None, Ok(pid)) => {
+                let demonitor = Control::Demonitor { from: to, item: Item::Pid(pid.clone()), reference: request };
+                return vec![Sent::new(&pid, demonitor, Vec::new())];
+            }
+            (_, Err(reason)) => {
+                let down = Control::Down { item: Item::Name(Atom::new("")), to, reference: request };
+                return self.receive(down, atom(reason.as_str()));
+            }
+        }
+        Vec::new()
+    }
+
+    /// Links a process of this node with another one.
+    pub(super) fn link(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
+        let Some(process) = self.find(pid) else { return Vec::new() };
+        process.unlinks.remove(other);
+        process.links.insert(other.clone());
+        vec![Sent::new(other, Control::Link { from: pid.clone(), to: other.clone() }, Vec::new())]
+    }
+
+    pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
+        // The unlink ID only has to differ from the IDs of other pending unlinks between these processes.
+        self.last_reference += 1;
+        let id = self.last_reference;
+        let Some(process) = self.find(pid) else { return Vec::new() };
+        if !process.links.remove(other) {
+            return Vec::new();
+        }
+        process.unlinks.insert(other.clone(), id);
+        let unlink = Control::Unlink { id, from: pid.clone(), to: other.clone() };
+        vec![Sent::new(other, unlink, Vec::new())]
+    }
+
+    /// Records that a process monitors something on `node`, and returns the reference for the request.
+    pub(super) fn watch(&mut self, pid: &Pid, node: &Atom, item: Item) -> Reference {
+        let reference = self.reference();
+        if let Some(process) = self.find(pid) {
+            process.watched.insert(reference.clone(), (node.clone(), item));
+        }
+        reference
+    }
+
+    pub(super) fn demonitor(&mut self, pid: &Pid, reference: &Reference) -> Vec<Sent> {
+        let watched = self.find(pid).and_then(|process| process.watched.remove(reference));
+        watched.and_then(|watched| stop_watching(pid, reference.clone(), watched)).into_iter().collect()
+    }
+
+    /// Ends a process: its links and monitors receive the reason.
+    pub(super) fn end(&mut self, pid: &Pid, reason: &[u8]) -> Vec<Sent> {
+        if self.find(pid).is_none() {
+            return Vec::new();
+        }
+        let Some(process) = self.processes.remove(&(pid.id, pid.serial)) else { return Vec::new() };
+        self.names.retain(|_, named| *named != (pid.id, pid.serial));
+        let exits = process.links.into_iter().map(|to| {
+            let exit = Control::LinkExit { from: pid.clone(), to: to.clone() };
+            Sent::new(&to, exit, reason.to_vec())
+        });
+        let downs = process.watchers.into_iter().map(|(reference, (to, item))| {
+            let down = Control::Down { item, to: to.clone(), reference };
+            Sent::new(&to, down, buffers::copy(reason))
+        });
+        let watched = process.watched.into_iter();
+        let others = watched.filter_map(|(reference, watched)| stop_watching(pid, reference, watched));
+        exits.chain(downs).chain(others).collect()
+    }
+
+    /// Handles the loss of `node`: every link and monitor to a process on that node fires with the reason
+    /// `noconnection`.
+    pub(super) fn lose(&mut self, node: &Atom) {
+        for process in self.processes.values_mut() {
+            process.watchers.retain(|_, (watcher, _)| watcher.node != *node);
+            process.unlinks.retain(|other, _| other.node != *node);
+            let links = process.links.extract_if(|link| link.node == *node);
+            let exits = links.map(|from| Event::Exit { from, reason: atom("noconnection") });
+            let watched = process.watched.extract_if(|_, (on, _)| on == node);
+            let downs =
+                watched.map(|(reference, (_, item))| Event::Down { reference, item, reason: atom("noconnection") });
+            for event in exits.chain(downs) {
+                // The send fails if nothing reads the process's inbox, which is harmless.
+                let _ = process.inbox.send(event);
+            }
+        }
+    }
+
+    /// Removes all processes without notifying their links and monitors.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+        self.processes.clear();
+        self.names.clear();
+    }
+}
+
+/// Whether `term` is the atom `name`. The term is decoded first, because an atom has several encodings.
+fn is_atom(term: &[u8], name: &str) -> bool {
+    Reader::new(term).atom().is_ok_and(|atom| atom == name)
+}
+
+/// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not been spawned yet.
+fn stop_watching(pid: &Pid, reference: Reference, (node, item): (Atom, Item)) -> Option<Sent> {
+    let is_known = item != Item::Name(Atom::new(""));
+    let control = Control::Demonitor { from: pid.clone(), item, reference };
+    is_known.then(|| Sent { node, control, payload: Vec::new() })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+    use super::*;
+
+    fn other(id: u32) -> Pid {
+        Pid { node: Atom::new("other@host"), id, serial: 0, creation: 77 }
+    }
+
+    fn table() -> (Table, Pid, UnboundedReceiver<Event>) {
+        let mut table = Table::new(Atom::new("own@host"), 5);
+        let (inbox, events) = unbounded_channel();
+        let pid = table.create(inbox);
+        (table, pid, events)
+    }
+
+    #[test]
+    fn a_link_and_a_monitor_report_the_end() {
+        let (mut table, pid, _events) = table();
+        assert!(table.register(Atom::new("name"), &pid) && !table.register(Atom::new("name"), &pid));
+        let reference = Reference { node: Atom::new("other@host"), creation: 1, numbers: vec![1] };
+        let by_name = Item::Name(Atom::new("name"));
+        table.receive(Control::Link { from: other(1), to: pid.clone() }, Vec::new());
+        let monitor = Control::Monitor { from: other(2), item: by_name.clone(), reference: reference.clone() };
+        table.receive(monitor, Vec::new());
+        let sent: Vec<_> = table.end(&pid, &atom("bye")).into_iter().map(|sent| (sent.control, sent.payload)).collect();
+        assert_eq!(
+            sent,
+            [
+                (Control::LinkExit { from: pid.clone(), to: other(1) }, atom("bye")),
+                (Control::Down { item: by_name, to: other(2), reference }, atom("bye")),
+            ]
+        );
+        assert_eq!(table.whereis(&Atom::new("name")), None);
+        // The process has ended, so a new link fails with `noproc`.
+        let sent = table.receive(Control::Link { from: other(1), to: pid }, Vec::new());
+        assert_eq!(sent[0].payload, atom("noproc"));
+    }
+
+    #[test]
+    fn a_lost_node_ends_links_and_monitors_once() {
+        let (mut table, pid, mut events) = table();
+        table.link(&pid, &other(1));
+        let reference = table.watch(&pid, &Atom::new("other@host"), Item::Pid(other(2)));
+        table.lose(&Atom::new("third@host"));
+        assert!(events.try_recv().is_err());
+        table.lose(&Atom::new("other@host"));
+        table.lose(&Atom::new("other@host"));
+        let reason = atom("noconnection");
+        assert_eq!(events.try_recv().unwrap(), Event::Exit { from: other(1), reason: reason.clone() });
+        assert_eq!(events.try_recv().unwrap(), Event::Down { reference, item: Item::Pid(other(2)), reason });
+        assert!(events.try_recv().is_err());
+    }
+
+    #[test]
+    fn an_exit_after_an_unlink_is_ignored() {
+        let (mut table, pid, mut events) = table();
+        table.link(&pid, &other(1));
+        assert_eq!(table.unlink(&pid, &other(1)).len(), 1);
+        table.receive(Control::LinkExit { from: other(1), to: pid.clone() }, atom("late"));
+        assert!(events.try_recv().is_err());
+        let sent = table.receive(Control::Exit { from: other(1), to: pid.clone() }, atom("kill"));
+        assert!(sent.is_empty());
+        assert_eq!(events.try_recv().unwrap(), Event::Exit { from: other(1), reason: atom("killed") });
+        assert!(table.find(&pid).is_none());
+    }
+
+    #[test]
+    fn references_and_pids_of_a_former_life_are_others() {
+        let (mut table, pid, mut events) = table();
+        assert_ne!(table.reference(), table.reference());
+        table.receive(Control::Send { to: Pid { creation: 4, ..pid.clone() } }, atom("old"));
+        assert!(events.try_recv().is_err());
+        table.receive(Control::Send { to: pid }, atom("new"));
+        assert_eq!(events.try_recv().unwrap(), Event::Message(atom("new")));
+    }
+}

@@ -1,0 +1,234 @@
+//! The node runtime: it boots, serves the calls of its origin, and shuts down in order.
+
+use std::ffi::OsString;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use peer_base::os;
+use peer_base::util::name;
+use serde::Serialize;
+
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Message, Recipient};
+
+mod async_call;
+mod async_runtime;
+pub mod awaits;
+mod barrier;
+mod boot;
+mod call;
+mod debugger;
+mod descriptors;
+#[cfg_attr(not(feature = "erlang"), path = "node/erlang/none.rs")]
+pub mod erlang;
+#[cfg_attr(not(feature = "erlang"), path = "node/erlang_origin/none.rs")]
+mod erlang_origin;
+pub mod extension;
+mod halt;
+mod hook;
+mod input;
+mod lead;
+pub mod route;
+mod runtime;
+mod serve;
+#[cfg_attr(not(feature = "erlang"), path = "node/tunnel/none.rs")]
+mod tunnel;
+
+pub use async_call::RANK;
+pub use barrier::barrier;
+pub use halt::{halt, on_stop, stopping};
+
+/// Whether this process was started as a node, but has not called `enter` yet.
+pub fn has_not_entered() -> bool {
+    boot::PREPARED.lock().is_some()
+}
+
+/// Makes this process a node and reports it as started, if an origin started it as one. Otherwise does nothing.
+///
+/// Call this function in the first line of main, in an executable that is started with the option `exec`. Main
+/// continues to run concurrently with the node. When main returns, the process ends. Dropping the result does nothing.
+///
+/// ```
+/// let _node = peer::node::enter(); // this process is not a node: nothing happens
+/// assert!(!peer::node::is_node());
+/// ```
+pub fn enter() -> Node {
+    let node = enter_booting();
+    node.started();
+    node
+}
+
+/// Makes this process a node as [`enter`] does, but does not report it as started. Call [`Node::started`] when the
+/// server listens. Until then, calls to the node fail.
+///
+/// ```no_run
+/// # struct Arguments { port: u16 }
+/// # impl Arguments { fn parse() -> Self { Self { port: 0 } } }
+/// # async fn serve(listener: tokio::net::TcpListener) -> std::io::Result<()> { std::future::pending().await }
+/// #[tokio::main]
+/// async fn main() -> std::io::Result<()> {
+///     let node = peer::node::enter_booting();
+///     let arguments = Arguments::parse(); // with clap, for example: it sees only the server's own arguments
+///     let listener = tokio::net::TcpListener::bind(("127.0.0.1", arguments.port)).await?;
+///     let stopping = peer::node::stopping(); // or a handler of SIGTERM, as in production
+///     node.started();
+///     tokio::select! {
+///         served = serve(listener) => served,
+///         () = stopping => Ok(()),
+///     }
+/// }
+/// ```
+pub fn enter_booting() -> Node {
+    let prepared = boot::PREPARED.lock().take();
+    if let Some(prepared) = prepared {
+        halt::has_main();
+        serve::serve_beside(prepared);
+    }
+    Node { _private: () }
+}
+
+/// The value that [`enter`] returns, whether or not this process is a node. Dropping it does nothing.
+///
+/// ```
+/// let node: peer::node::Node = peer::node::enter_booting();
+/// node.started();
+/// drop(node); // changes nothing
+/// ```
+#[derive(Debug)]
+pub struct Node {
+    _private: (),
+}
+
+impl Node {
+    /// Reports that this node is started. Does nothing the second time, and in a process that is not a node.
+    ///
+    /// A test may stop the node right after this call, so register stop hooks, call [`stopping`] or install a SIGTERM
+    /// handler first. If main does one of these just after the call instead,
+    /// [`Shutdown::Graceful`](crate::Shutdown::Graceful) still waits for it, until 500 ms after main first blocks. The
+    /// kernel can also block a busy thread, so do not rely on more than 500 ms.
+    pub fn started(&self) {
+        if let Some(node) = runtime::get() {
+            node.started();
+            halt::main_started();
+        }
+    }
+}
+
+/// Whether this process is a node.
+///
+/// ```
+/// assert!(!peer::node::is_node());
+/// ```
+pub fn is_node() -> bool {
+    runtime::get().is_some()
+}
+
+/// The full name of this process, `name@host`. This works both in a node and in an origin.
+///
+/// It corresponds to OTP's `node()`.
+///
+/// ```
+/// assert!(peer::node::name().contains('@'));
+/// ```
+pub fn name() -> String {
+    name::own()
+}
+
+/// The IP address at which the test and other nodes reach this process. [`Peer::ip`](crate::Peer::ip) returns the same
+/// address in the origin. It is the value of `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1 by default.
+///
+/// ```
+/// assert!(peer::node::ip().is_loopback());
+/// ```
+pub fn ip() -> IpAddr {
+    crate::api::ip::own()
+}
+
+/// The socket address of `port` at the [`ip`] of this process.
+///
+/// ```
+/// let listener = std::net::TcpListener::bind(peer::node::addr(0))?;
+/// # std::io::Result::Ok(())
+/// ```
+pub fn addr(port: u16) -> SocketAddr {
+    SocketAddr::new(ip(), port)
+}
+
+/// The arguments of this node: exactly those of the option `args`. Empty in a process that is not a node.
+///
+/// ```
+/// use peer::prelude::*;
+/// use std::ffi::OsString;
+/// #[remote]
+/// fn arguments() -> Vec<OsString> { peer::node::args() }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(StartOptions::new().args(["", "a b", "\"\n"])).await?;
+/// assert_eq!(peer.call(arguments, ()).await?, ["", "a b", "\"\n"]);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+pub fn args() -> Vec<OsString> {
+    runtime::get().map(|node| node.args.clone()).unwrap_or_default()
+}
+
+pub fn directory() -> Option<&'static Path> {
+    runtime::get()?.spec.directory.as_deref().map(Path::new)
+}
+
+/// The origin of this node; `None` in a process that is not a node.
+///
+/// ```
+/// assert!(peer::node::origin().is_none());
+/// ```
+pub fn origin() -> Option<Origin> {
+    runtime::get().map(|_| Origin { _private: () })
+}
+
+/// A handle to the origin of this node.
+///
+/// ```
+/// use peer::prelude::*;
+/// #[remote]
+/// fn report(progress: u32) {
+///     if let Some(origin) = peer::node::origin() {
+///         origin.send("progress", progress);
+///     }
+/// }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// peer.cast(report, (40,));
+/// assert_eq!(mailbox::<u32>("progress").recv().await?, 40);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Origin {
+    _private: (),
+}
+
+impl Origin {
+    /// The full name of the origin.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn whose() -> Option<String> { Some(peer::node::origin()?.name()) }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::start(()).await?;
+    /// assert_eq!(peer.call(whose, ()).await?, Some(peer::node::name()));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn name(&self) -> String {
+        runtime::get().map(|node| node.spec.origin.clone()).unwrap_or_default()
+    }
+
+    /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this node. If the message
+    /// cannot be sent, the console says why.
+    pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
+        if let Some(node) = runtime::get() {
+            let encoding = if node.spec.build == os::build_id() { Encoding::Postcard } else { node.names_encoding() };
+            match Message::new(to.into().0, encoding, &message) {
+                Ok(message) => node.post(&message, true),
+                Err(problem) => node.note(&format!("dropped a message to the origin: cannot encode it: {problem}")),
+            }
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Tracks the async functions that the origin has called, and finds where each one is waiting.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::{Context, Poll, Waker};
+
+use peer_base::util::mutex::Mutex;
+use tokio::runtime::Handle;
+
+use crate::diag::panic::{self, RemotePanic};
+use crate::node::awaits;
+use crate::protocol::registry::CallResult;
+
+pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
+/// The result of a called function, or its panic.
+pub(super) type Outcome = Result<CallResult, RemotePanic>;
+
+/// A call to an async function that is in progress.
+pub(super) struct AsyncCall {
+    name: String,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// The future of the call, or `None` once it has finished.
+    future: Option<Future>,
+    /// Holds the outcome if the future finished while another thread polled it to find where it waits.
+    outcome: Option<Outcome>,
+    /// Wakes the task that runs the function.
+    waker: Option<Waker>,
+}
+
+/// A callback that describes where a test body is currently waiting.
+type FindPlace = Box<dyn Fn() -> Option<String> + Send + Sync>;
+
+/// The path of the test body that this node runs as a rank, and a callback that finds where the body is waiting.
+pub static RANK: OnceLock<(String, FindPlace)> = OnceLock::new();
+
+/// All async calls that are in progress.
+static RUNNING: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
+
+impl AsyncCall {
+    pub(super) fn new(name: String, future: Future) -> Arc<Self> {
+        let state = State { future: Some(future), outcome: None, waker: None };
+        let call = Arc::new(Self { name, state: Mutex::new(state) });
+        let mut running = RUNNING.lock();
+        if running.len() == running.capacity() {
+            running.retain(|call| call.strong_count() > 0);
+        }
+        running.push(Arc::downgrade(&call));
+        call
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Outcome> {
+        let mut state = self.state.lock();
+        if let Some(outcome) = state.outcome.take() {
+            return Poll::Ready(outcome);
+        }
+        match &mut state.waker {
+            Some(waker) => waker.clone_from(cx.waker()),
+            none => *none = Some(cx.waker().clone()),
+        }
+        poll(&mut state.future, cx)
+    }
+
+    /// Describes where the function is waiting. Returns `None` if the function is being polled right now.
+    fn place(&self) -> Option<String> {
+        let mut state = self.state.try_lock()?;
+        let waker = state.waker.clone()?;
+        let (polled, clones) = awaits::poll_again(&waker, |cx| poll(&mut state.future, cx));
+        if let Poll::Ready(outcome) = polled {
+            // The future was ready, although nothing had woken its task. Store the outcome, and wake the task.
+            state.outcome = Some(outcome);
+            waker.wake();
+            return Some("and could go on, but nothing has woken its task".to_owned());
+        }
+        // Release the lock first: resolving function names is slow, and the function may be woken meanwhile.
+        drop(state);
+        clones.path()
+    }
+}
+
+fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<Outcome> {
+    let polled = catch_unwind(AssertUnwindSafe(|| {
+        let poll = future.as_mut().map_or(Poll::Pending, |future| future.as_mut().poll(cx));
+        if poll.is_ready() {
+            // Dropped here, so that a panic of its destructor counts as a panic of the call.
+            *future = None;
+        }
+        poll
+    }));
+    match polled {
+        Ok(poll) => poll.map(Ok),
+        Err(payload) => {
+            panic::quietly(|| *future = None);
+            Poll::Ready(Err(panic::caught(payload)))
+        }
+    }
+}
+
+/// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime that runs these
+/// functions.
+pub(super) fn places(runtime: &Handle) -> Vec<(String, String)> {
+    let _entered = runtime.enter();
+    let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();
+    let running = running.iter().map(|call| (call.name.as_str(), call.place()));
+    let rank = RANK.get().map(|(name, place)| (name.as_str(), place()));
+    running.chain(rank).filter_map(|(name, place)| Some((name.to_owned(), place?))).collect()
+}

@@ -1,0 +1,33 @@
+//! The tokio runtime for a node's async functions. It starts on first use.
+
+use std::sync::OnceLock;
+
+use peer_base::os;
+use peer_base::util::threads::CALL_STACK;
+use tokio::runtime::Runtime;
+
+/// The maximum number of blocking threads. These threads run the calls that arrive over distribution, so the limit is
+/// high enough that no call waits for another.
+const BLOCKING: usize = 1 << 20;
+
+static RUNTIME: OnceLock<Result<Runtime, String>> = OnceLock::new();
+
+/// The runtime, if it has started.
+pub(super) fn started() -> Option<&'static Runtime> {
+    RUNTIME.get()?.as_ref().ok()
+}
+
+/// The runtime, or the reason why it cannot start.
+pub(super) fn get() -> Result<&'static Runtime, String> {
+    let built = RUNTIME.get_or_init(|| {
+        tokio::runtime::Builder::new_multi_thread()
+            .enable_all()
+            .thread_name("peer-node")
+            .thread_stack_size(CALL_STACK)
+            .max_blocking_threads(BLOCKING)
+            .on_thread_start(os::watch_this_thread)
+            .build()
+            .map_err(|error| format!("the node cannot start a tokio runtime: {error}"))
+    });
+    built.as_ref().map_err(String::clone)
+}

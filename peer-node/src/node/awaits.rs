@@ -1,0 +1,38 @@
+//! Finds out where a future waits.
+//!
+//! A future that has to wait clones its waker, so that it can be woken later. Polling the future once more and
+//! capturing the stack at that clone therefore reveals the source location of the wait.
+
+use std::task::{Context, Poll, Waker};
+
+use peer_base::os;
+use peer_base::util::mutex::Mutex;
+
+use super::extension::{self, CapturedStack};
+
+/// The stacks captured when a future cloned its waker.
+pub struct Clones(Vec<CapturedStack>);
+
+/// The maximum number of stacks captured in one poll.
+const KEPT: usize = 32;
+
+impl Clones {
+    /// Describes where the future waits, including the callers. For a `join!` or a `select!`, describes the first
+    /// branch that waits.
+    pub fn path(self) -> Option<String> {
+        self.0.into_iter().find_map(|path| path())
+    }
+}
+
+/// Polls a future once more, and captures the stack each time that it clones the waker.
+pub fn poll_again<T>(waker: &Waker, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> (Poll<T>, Clones) {
+    let clones = Mutex::new(Vec::new());
+    let cloned = || {
+        let mut clones = clones.lock();
+        if clones.len() < KEPT {
+            clones.push(extension::get().capture_stack());
+        }
+    };
+    let polled = os::poll_observed(waker, &cloned, poll);
+    (polled, Clones(std::mem::take(&mut *clones.lock())))
+}

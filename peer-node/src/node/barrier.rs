@@ -1,0 +1,83 @@
+//! The node's side of a barrier. The node sends its arrival to the origin, which answers with a verdict.
+
+use std::sync::Arc;
+
+use peer_base::util::mutex::Mutex;
+
+use super::{extension, runtime};
+use crate::api::barrier::{AnswerFn, Arrival, Barrier, BarrierGate, Verdict, Who};
+use crate::protocol::wire::message::ToOrigin;
+
+/// The pending barrier waits of this process, each with its arrival id.
+static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
+
+/// Waits at the barrier `name` until all participants have arrived. A test or a program waits for all of its nodes. A
+/// node waits for its origin, and for the other nodes in its origin's scope.
+///
+/// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
+/// peers with [`Peer::barrier`](crate::Peer::barrier).
+///
+/// # Errors
+/// See [`Barrier`]; `is_noscope` on a thread of a test executable that belongs to no test; `is_bad_option` for a name
+/// that is empty, or longer than 256 bytes.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// # fn bulk_load(_shard: usize) {}
+/// # fn rows() -> u64 { 3_000 }
+/// #[remote]
+/// async fn load(shard: usize) -> Result<u64, String> {
+///     bulk_load(shard);
+///     peer::barrier("loaded").await.map_err(|error| error.to_string())?;
+///     Ok(rows()) // of all shards
+/// }
+///
+/// #[peer_test(nodes = 3)]
+/// async fn all_see_all_rows(nodes: Nodes) -> peer::Result {
+///     let load = |(shard, node): (usize, &Peer)| tokio::spawn(node.call(load, (shard,)));
+///     let loads: Vec<_> = nodes.iter().enumerate().map(load).collect();
+///     peer::barrier("loaded").await?;
+///     for load in loads {
+///         assert_eq!(load.await??, Ok(3_000));
+///     }
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+pub fn barrier(name: &str) -> Barrier {
+    let origin = runtime::get().map(|_| Arc::new(Up) as Arc<dyn BarrierGate>);
+    Barrier::new(name, extension::get().barrier_gate(name, origin))
+}
+
+struct Up;
+
+impl BarrierGate for Up {
+    fn arrive(&self, _: Who, arrival: Arrival) {
+        let Arrival { id, name, members, timeout, answer } = arrival;
+        let Some(node) = runtime::get() else { return };
+        // Register the callback before sending the arrival, because the answer may come at once.
+        WAITING.lock().push((id, answer));
+        node.send(&ToOrigin::Arrive { id, name: &name, members, timeout }, &[]);
+    }
+
+    fn withdraw(&self, _: &Who, id: u64) {
+        if let Some(node) = runtime::get()
+            && take(id).is_some()
+        {
+            node.send(&ToOrigin::Withdraw { id }, &[]);
+        }
+    }
+}
+
+fn take(id: u64) -> Option<AnswerFn> {
+    let mut waiting = WAITING.lock();
+    let index = waiting.iter().position(|(own, _)| *own == id)?;
+    Some(waiting.swap_remove(index).1)
+}
+
+pub(super) fn answered(id: u64, verdict: Verdict) {
+    // `None` if the arrival was withdrawn.
+    if let Some(answer) = take(id) {
+        answer(verdict);
+    }
+}

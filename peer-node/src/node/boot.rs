@@ -1,0 +1,168 @@
+//! The boot of a node: from its command-line argument to its hello on the control connection.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+use peer_base::os;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
+
+use super::erlang_origin::ErlangOrigin;
+use super::runtime::NodeRuntime;
+use super::{debugger, descriptors, halt, input, tunnel};
+use crate::protocol::link::blocking::{self, Incoming, Outgoing};
+use crate::protocol::wire::frame::Stream;
+use crate::protocol::wire::message::{self, BootSpec, Connect, ToOrigin, ToPeer};
+use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+
+/// How long a node tries to connect to the origin's TCP port.
+const CONNECT: Duration = Duration::from_secs(10);
+
+/// A node that has its boot specification and its descriptors, but has not sent its hello.
+pub struct Prepared {
+    pub(super) spec: BootSpec,
+    pub(super) args: Vec<OsString>,
+    pub(super) incoming: Incoming,
+    /// The original standard output, if it carries the frames.
+    pub(super) frames: Option<OwnedFd>,
+    pub(super) input: input::Feeder,
+    /// Set if the origin is an Erlang node.
+    pub(super) erlang: Option<ErlangOrigin>,
+}
+
+/// The prepared node of a process that also runs its own main. It is stored before main, and taken when main calls
+/// `enter`.
+pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
+
+/// Reads the boot specification, and sets up the descriptors. `args` are the arguments after the marker.
+///
+/// Runs before main, so that the program prints nothing on a descriptor that carries frames. If the process cannot
+/// become a node, it prints the reason and exits.
+pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
+    begun();
+    halt::find_keeper();
+    match try_prepare(args) {
+        Ok(prepared) => {
+            debugger::wait(prepared.name());
+            prepared
+        }
+        Err(error) => fail(&error.to_string()),
+    }
+}
+
+/// Prints why this process cannot become a node, and exits.
+pub(super) fn fail(why: &str) -> ! {
+    // Writing fails only if the console is closed, and then nobody would read the message.
+    let _ = writeln!(io::stderr(), "peer: this process was started as a node but cannot become one: {why}");
+    #[expect(clippy::disallowed_methods, reason = "the only purpose of this process is to be a node")]
+    std::process::exit(1)
+}
+
+fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
+    descriptors::keep_console()?;
+    let mut incoming = Incoming { fd: descriptors::take_input()?, stream: Stream::frames(FRAME_LIMIT) };
+    let frame = incoming
+        .frame()
+        .ok_or_else(|| io::Error::other("no boot specification on standard input; start nodes with `peer::start`"))?;
+    let spec = match message::decode::<ToPeer<'_>>(&frame) {
+        Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
+        _ => {
+            return Err(io::Error::other(
+                "the boot specification is from another version of `peer`; rebuild both sides with the same one",
+            ));
+        }
+    };
+    debug(&spec, "read the boot specification");
+    let frames = match spec.connect {
+        Connect::StandardIo => Some(descriptors::take_output()?),
+        _ => None,
+    };
+    let input = match spec.terminal {
+        Some(pid) => {
+            descriptors::share_input(pid)?;
+            input::Feeder::closed()
+        }
+        None => {
+            let write = descriptors::feed_input()?;
+            if spec.input { input::Feeder::open(write) } else { input::Feeder::closed() }
+        }
+    };
+    incoming.stream.set_limit(spec.frame_limit as usize);
+    Ok(Prepared { spec, args, incoming, frames, input, erlang: None })
+}
+
+impl Prepared {
+    pub fn name(&self) -> &str {
+        &self.spec.name
+    }
+
+    /// Connects to the origin unless the connection is standard I/O, and sends the hello.
+    pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
+        let Self { spec, args, mut incoming, frames, input, erlang } = self;
+        let own_host = if spec.longnames { name::full_host() } else { name::short_host() };
+        let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
+        let hello = ToOrigin::Hello {
+            protocol: PROTOCOL,
+            token: spec.token,
+            build: os::build_id(),
+            os_pid: std::process::id(),
+            host: &own_host,
+            home: crate::api::mailbox::home(),
+        };
+        let hello = [MAGIC, &*message::small(&hello)].concat();
+        let out = match (&spec.connect, frames) {
+            (Connect::StandardIo, Some(frames)) => frames,
+            (Connect::Tcp { addresses, heartbeat }, _) => {
+                let silence = heartbeat.then(|| timeouts::heartbeat() * HEARTBEATS_MISSED);
+                let (read, write) =
+                    blocking::connect(addresses, Deadline::after(CONNECT), silence).map_err(|error| {
+                        io::Error::new(error.kind(), format!("cannot connect to the TCP port of the origin: {error}"))
+                    })?;
+                incoming =
+                    Incoming { fd: descriptors::set_aside(read)?, stream: Stream::frames(spec.frame_limit as usize) };
+                debug(&spec, "connected");
+                descriptors::set_aside(write)?
+            }
+            (Connect::Distribution { origin, cookie, epmd_port }, _) => {
+                let (read, write) = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
+                incoming.fd = read;
+                write
+            }
+            (Connect::StandardIo, None) => return Err(io::Error::other("cannot redirect standard output")),
+        };
+        let out = Outgoing::new(out, halt::connection_lost);
+        if let Some(erlang) = &erlang {
+            erlang.join(halt::connection_lost)?;
+            if matches!(spec.connect, Connect::Tcp { .. }) {
+                incoming.stream = erlang.stream();
+            }
+            erlang.translate(&out);
+        } else {
+            // An Erlang origin expects no hello.
+            out.hold(|queue| queue.extend_from_slice(&hello));
+            out.flush();
+        }
+        debug(&spec, "hello said");
+        let name = format!("{}@{host}", spec.name);
+        name::give(&name);
+        let node = NodeRuntime { spec, name, args, out, input, started: OnceLock::new(), erlang };
+        Ok((node, incoming))
+    }
+}
+
+fn begun() -> Instant {
+    static BEGUN: OnceLock<Instant> = OnceLock::new();
+    *BEGUN.get_or_init(Instant::now)
+}
+
+fn debug(spec: &BootSpec, step: &str) {
+    if spec.debug {
+        let ms = begun().elapsed().as_secs_f64() * 1e3;
+        // Fails if the console is closed.
+        let _ = writeln!(io::stderr(), "[peer] boot +{ms:.2}ms in the node: {step}");
+    }
+}

@@ -1,0 +1,195 @@
+//! Runs a function for the origin, and sends the reply.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use peer_base::os;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{Deadline, STOPPED};
+use peer_base::util::truncate;
+
+use super::async_call::{self, AsyncCall};
+use super::async_runtime;
+use super::runtime::NodeRuntime;
+use crate::api::codec;
+use crate::diag::panic;
+use crate::protocol::registry::{self, EncodedCall, Handler};
+use crate::protocol::wire::frame;
+use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
+
+/// An upper bound on the size of a reply header, in bytes.
+const MARGIN: usize = 64;
+
+pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
+    match seq {
+        Some(seq) => node.send(&ToOrigin::Refused { seq, refusal: Refusal::NotRun, text: why }, &[]),
+        None => node.note(&format!("cannot run a cast: {why}")),
+    }
+}
+
+/// Runs `function`, and queues its reply. Returns false if the caller must flush the reply at once, instead of batching
+/// it with the next reply.
+pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Function<'_>, arguments: &[u8]) -> bool {
+    if node.erlang.is_some() {
+        return super::erlang::run(node, seq, function, arguments);
+    }
+    let outcome = same_build(node, function).and_then(|()| registry::find(function)).and_then(|found| {
+        let mut out = Vec::with_capacity(64);
+        if let Some(seq) = seq {
+            frame::begin(&mut out);
+            message::header(&ToOrigin::Reply { seq }, &mut out);
+        }
+        let request = EncodedCall { encoding: function.encoding(), arguments, out };
+        let refused = |(refusal, problem)| (refusal, explain(refusal, function, found.signature, problem));
+        match &found.handler {
+            Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
+                Ok(answer) => answer.map(CallOutcome::Reply).map_err(refused),
+                Err(payload) => Ok(CallOutcome::Panic(panic::caught(payload))),
+            },
+            Handler::Async(handler) => {
+                let name = function.to_string();
+                match catch_unwind(AssertUnwindSafe(|| handler(request))) {
+                    Ok(answer) => answer.map_err(refused).and_then(|future| start(node, seq, name, future)),
+                    Err(payload) => Ok(CallOutcome::Panic(panic::caught(payload))),
+                }
+            }
+        }
+    });
+    reply(node, seq, function, outcome)
+}
+
+/// Refuses a typed call from another build, where the same name could refer to a different function or to different
+/// types.
+fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
+    match function {
+        Function::Typed(_) if node.spec.build != os::build_id() => {
+            Err((Refusal::Undef, "the node and its origin run different executables: call it with `apply`".to_owned()))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Answers the origin's request `seq` with the bytes that `find` returns. `find` runs on another thread, because
+/// resolving the names of stack frames may take a second.
+pub(super) fn send_result(node: &'static NodeRuntime, seq: u64, find: impl FnOnce() -> Vec<u8> + Send + 'static) {
+    let send = move |found: &[u8]| node.send(&ToOrigin::Reply { seq }, found);
+    let longest = node.limit().saturating_sub(MARGIN);
+    let find = move || {
+        let mut found = find();
+        found.truncate(longest);
+        send(&found);
+    };
+    if threads::spawn("peer-answer", find).is_err() {
+        send(&[]);
+    }
+}
+
+fn short(text: &str, limit: usize) -> &str {
+    truncate::start(text, limit.saturating_sub(MARGIN))
+}
+
+enum CallOutcome {
+    /// The reply frame, with its length field not filled in yet. For a cast, this is the encoded result, which is not
+    /// sent.
+    Reply(Vec<u8>),
+    Panic(panic::RemotePanic),
+    Later,
+}
+
+/// Runs an async function on the node's runtime.
+fn start(
+    node: &'static NodeRuntime,
+    seq: Option<u64>,
+    name: String,
+    future: async_call::Future,
+) -> Result<CallOutcome, (Refusal, String)> {
+    let runtime = match async_runtime::get() {
+        Ok(runtime) => runtime,
+        Err(why) => {
+            panic::quietly(|| drop(future));
+            return Err((Refusal::NotRun, why));
+        }
+    };
+    let call = AsyncCall::new(name, future);
+    runtime.spawn(async move {
+        let outcome = std::future::poll_fn(|cx| call.poll(cx)).await;
+        let outcome = match outcome {
+            Ok(answer) => answer.map(CallOutcome::Reply),
+            Err(panic) => Ok(CallOutcome::Panic(panic)),
+        };
+        reply(node, seq, &call.name(), outcome);
+        node.out.flush();
+    });
+    Ok(CallOutcome::Later)
+}
+
+/// Returns an encoded list of where each async function is waiting. This polls user code.
+pub(super) fn places() -> Vec<u8> {
+    codec::encoded(&async_runtime::started().map(|runtime| async_call::places(runtime.handle())).unwrap_or_default())
+}
+
+/// Encodes copies of the stacks of all other threads, for an origin that cannot trace this process.
+pub(super) fn stacks() -> Vec<u8> {
+    os::copy_process(Deadline::after(STOPPED)).map(|copy| codec::encoded(&copy)).unwrap_or_default()
+}
+
+/// Queues the reply. Returns false if the caller must flush it at once.
+fn reply(
+    node: &NodeRuntime,
+    seq: Option<u64>,
+    name: &dyn std::fmt::Display,
+    outcome: Result<CallOutcome, (Refusal, String)>,
+) -> bool {
+    let limit = node.limit();
+    let (refusal, text) = match (seq, outcome) {
+        (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
+        (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
+            // If the queue is empty, a large frame replaces the queue's buffer, which avoids a copy.
+            Ok(()) => {
+                return node.out.hold(|queue| match queue.is_empty() && frame.len() > queue.capacity() {
+                    true => *queue = frame,
+                    false => queue.extend_from_slice(&frame),
+                });
+            }
+            Err(length) => (
+                Refusal::TooLarge,
+                format!("its result has {length} bytes, and the limit is {limit}: raise `frame_limit`"),
+            ),
+        },
+        (Some(seq), Ok(CallOutcome::Panic(panic))) => {
+            return node.out.hold(|queue| {
+                // A panic message above the frame limit cannot be sent. Send a refusal instead, so that the call still
+                // gets an answer.
+                if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
+                    let text = "it panicked with a message that exceeds the limit";
+                    queue.extend_from_slice(&message::small(&ToOrigin::Refused {
+                        seq,
+                        refusal: Refusal::TooLarge,
+                        text,
+                    }));
+                }
+            });
+        }
+        (None, Err((_, text))) => {
+            node.note(short(&format!("cast to `{name}`: {text}"), limit));
+            return true;
+        }
+        (Some(_), Err(refused)) => refused,
+    };
+    let seq = seq.unwrap_or_default();
+    let text = short(&text, limit);
+    node.out.hold(|queue| queue.extend_from_slice(&message::small(&ToOrigin::Refused { seq, refusal, text })))
+}
+
+/// Builds the text of a refusal. If the arguments could not be decoded, the text includes the function signatures.
+fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
+    match (refusal, function) {
+        (Refusal::BadArg, Function::Named { signature: wanted, .. }) => {
+            format!("cannot decode the arguments: {problem}\ncalled as {wanted}\ndefined as {signature}")
+        }
+        (Refusal::BadArg, Function::Typed(_)) => format!(
+            "cannot decode the arguments: {problem}\ndefined as \
+            {signature}"
+        ),
+        _ => problem,
+    }
+}

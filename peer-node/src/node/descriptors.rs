@@ -1,0 +1,102 @@
+//! Sets up the three standard descriptors of a node. They are reserved for the console and for the test's input, so
+//! protocol frames use other descriptors.
+//!
+//! Standard error stays the pipe from the origin. Standard output becomes a copy of it, so that the origin reads both
+//! in the order in which they were written. Standard input delivers what the test feeds.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, IsTerminal};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
+use std::sync::OnceLock;
+
+use peer_base::os;
+use rustix::stdio;
+
+/// The lowest number of a descriptor for frames, above the standard ones.
+const FIRST_FREE: i32 = 3;
+/// The lowest number that the node prefers for its own descriptors. If a server closes all descriptors, its next files
+/// reuse the lowest numbers, and the node must not write frames into those files.
+const ASIDE: i32 = 200;
+
+/// A duplicate of the console descriptor, made before main. It is also used to detect whether the server has closed the
+/// node's descriptors.
+static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
+
+/// Copies a descriptor to a number that the server is unlikely to use.
+pub(super) fn set_aside(fd: impl AsFd) -> io::Result<OwnedFd> {
+    let copy = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
+    // Fall back to a low number, because `ulimit -n` may be below `ASIDE`.
+    Ok(copy(ASIDE).or_else(|_| copy(FIRST_FREE))?)
+}
+
+/// Copies standard error before the server can redirect it.
+pub(super) fn keep_console() -> io::Result<()> {
+    let console = set_aside(stdio::stderr())?;
+    CONSOLE.get_or_init(|| console);
+    Ok(())
+}
+
+pub(super) fn console() -> Option<BorrowedFd<'static>> {
+    CONSOLE.get().map(AsFd::as_fd)
+}
+
+/// Whether the server has closed descriptors that it did not open.
+pub(super) fn are_closed() -> bool {
+    console().is_some_and(|console| rustix::io::fcntl_getfd(console).is_err())
+}
+
+/// Copies standard input, which carries the boot specification, to another descriptor.
+pub(super) fn take_input() -> io::Result<OwnedFd> {
+    set_aside(stdio::stdin())
+}
+
+/// Duplicates standard output for use by protocol frames, and then redirects standard output to the console.
+pub(super) fn take_output() -> io::Result<OwnedFd> {
+    let frames = set_aside(stdio::stdout())?;
+    stdio::dup2_stdout(stdio::stderr())?;
+    Ok(frames)
+}
+
+/// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped, reads return
+/// end-of-file.
+pub(super) fn feed_input() -> io::Result<OwnedFd> {
+    let (read, write) = io::pipe()?;
+    stdio::dup2_stdin(&read)?;
+    set_aside(write)
+}
+
+/// Replaces standard input with the standard input of process `pid` if that is a terminal, and with `/dev/null`
+/// otherwise.
+pub(super) fn share_input(pid: u32) -> io::Result<()> {
+    let input = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
+        .open(os::input_of_origin(pid))
+        .and_then(|file| if file.is_terminal() { Ok(file) } else { Err(io::ErrorKind::Unsupported.into()) })
+        // Do not share a pipe or a file with the origin, because each of the two readers would get only part of the
+        // data.
+        .or_else(|_| File::open("/dev/null"))?;
+    Ok(stdio::dup2_stdin(&input)?)
+}
+
+/// Copies standard error.
+pub(super) fn copy_errors() -> io::Result<OwnedFd> {
+    set_aside(stdio::stderr())
+}
+
+/// Makes standard input empty.
+pub(super) fn empty_input() -> io::Result<()> {
+    Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
+}
+
+/// Redirects standard output and standard error to a new pipe. Returns a duplicate of the original standard output if
+/// `carries_frames` is set, and the read end of the pipe.
+pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
+    let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
+    let (read, write) = io::pipe()?;
+    stdio::dup2_stdout(&write)?;
+    stdio::dup2_stderr(&write)?;
+    Ok((frames, OwnedFd::from(read)))
+}

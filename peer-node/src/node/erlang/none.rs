@@ -1,0 +1,25 @@
+//! Without the feature `erlang`, this process is never the peer of an Erlang node.
+
+use std::ffi::OsString;
+
+use peer_base::os::Start;
+
+use crate::node::boot::Prepared;
+use crate::node::runtime::NodeRuntime;
+use crate::protocol::wire::message::{Function, ToPeer};
+
+pub(crate) fn offer_functions() {}
+
+pub fn prepare(_: &[OsString], _: &Start) -> Option<Prepared> {
+    None
+}
+
+pub(super) fn relay_console(_: &NodeRuntime) {}
+
+pub(super) fn intercept(_: &NodeRuntime, _: &ToPeer<'_>, _: &[u8]) -> bool {
+    false
+}
+
+pub(super) fn run(_: &NodeRuntime, _: Option<u64>, _: &Function<'_>, _: &[u8]) -> bool {
+    true
+}

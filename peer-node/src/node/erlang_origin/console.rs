@@ -1,0 +1,164 @@
+//! The console of a node with an Erlang origin. The node reads its own output, and asks the origin to print it.
+
+use std::collections::HashMap;
+use std::ffi::CString;
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use peer_base::os;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::{CALL, Deadline};
+use rustix::event::{PollFd, PollFlags, poll};
+use tokio::sync::oneshot;
+
+use crate::protocol::link::blocking::Outgoing;
+use crate::protocol::wire::FRAME_LIMIT;
+use crate::protocol::wire::message::{self, ToOrigin};
+use crate::term::reader::Reader;
+use crate::term::{Atom, Term, writer};
+
+/// The variable with the path of the crash dump, which Common Test adds to the log of the test.
+pub(in crate::node) const DUMP: &str = "ERL_CRASH_DUMP";
+
+/// The maximum number of output bytes that are read for one print request.
+const CHUNK: usize = 16 << 10;
+/// The capacity of a pipe. One drain reads no more than this, because the program may keep writing forever.
+const PIPE: usize = 64 << 10;
+
+pub(in crate::node) struct Console {
+    /// The reading end of the pipe that is standard output and standard error.
+    output: Mutex<Output>,
+    next: AtomicU64,
+    /// The callers that wait for the answer to an I/O request, by request number.
+    waiting: Mutex<HashMap<u64, oneshot::Sender<Vec<u8>>>>,
+}
+
+struct Output {
+    pipe: &'static OwnedFd,
+    /// The first bytes of a UTF-8 character whose remaining bytes have not arrived yet.
+    partial: Vec<u8>,
+}
+
+impl Console {
+    pub(in crate::node) fn new(pipe: OwnedFd) -> io::Result<Self> {
+        rustix::io::ioctl_fionbio(&pipe, true)?;
+        // Leak the descriptor, because the crash handler also reads it and may run at any time.
+        let pipe: &'static OwnedFd = Box::leak(Box::new(pipe));
+        if let Some(file) = std::env::var_os(DUMP).and_then(|file| CString::new(file.into_encoded_bytes()).ok()) {
+            os::save_last_words(file, pipe);
+        }
+        let output = Mutex::new(Output { pipe, partial: Vec::new() });
+        Ok(Self { output, next: AtomicU64::new(1), waiting: Mutex::default() })
+    }
+
+    /// Prints all output until the process ends, on a thread of its own.
+    pub(in crate::node) fn relay(&'static self, out: &'static Outgoing) {
+        if std::env::var_os(DUMP).is_some() {
+            // Install the crash handlers only now, after the standard library's. The standard library does not replace
+            // existing handlers.
+            os::catch_crashes();
+        }
+        let relay = move || {
+            loop {
+                let pipe = self.output.lock().pipe;
+                let mut polled = [PollFd::new(pipe, PollFlags::IN)];
+                // Fails only if a signal interrupts it.
+                let _ = poll(&mut polled, None);
+                if polled[0].revents() == PollFlags::HUP {
+                    return; // The program has closed or redirected its output.
+                }
+                let printed = self.print(out);
+                out.flush();
+                // Wait for the answer before sending more, so that the node cannot print faster than the origin. If the
+                // origin does not answer in time, continue anyway.
+                if let Some(printed) = printed {
+                    let _ = threads::block_on(io_thread::within(Deadline::after(CALL), printed));
+                }
+            }
+        };
+        if let Err(error) = threads::spawn("peer-console", relay) {
+            let effect = "output appears only after calls, and printing blocks when the pipe is full";
+            self.note(out, &format!("cannot start the console thread: {error}; {effect}"));
+            out.flush();
+        }
+    }
+
+    /// Queues print requests for all output written so far, ahead of anything that the node sends next. Returns a
+    /// receiver for the answer to the last request.
+    pub(in crate::node) fn print(&self, out: &Outgoing) -> Option<oneshot::Receiver<Vec<u8>>> {
+        let mut output = self.output.lock();
+        // Leave the buffer uninitialised, because this runs before each reply and usually reads nothing.
+        let mut buffer = [MaybeUninit::uninit(); CHUNK];
+        let mut answer = None;
+        for _ in 0..PIPE / CHUNK {
+            let Ok((bytes @ [_, ..], _)) = rustix::io::read(output.pipe, &mut buffer) else { break };
+            let mut text = std::mem::take(&mut output.partial);
+            text.extend_from_slice(bytes);
+            if let Err(error) = std::str::from_utf8(&text)
+                && error.error_len().is_none()
+            {
+                output.partial = text.split_off(error.valid_up_to());
+            }
+            let text = String::from_utf8_lossy(&text);
+            if !text.is_empty() {
+                answer = Some(self.request(out, &put_chars(&text)));
+            }
+        }
+        answer
+    }
+
+    /// Drains and returns the pending output, without asking the origin to print it.
+    pub(in crate::node) fn taken(&self) -> String {
+        let (output, mut text, mut buffer) = (self.output.lock(), Vec::new(), [0; CHUNK]);
+        for _ in 0..PIPE / CHUNK {
+            let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else { break };
+            text.extend_from_slice(&buffer[..bytes]);
+        }
+        String::from_utf8_lossy(&text).into_owned()
+    }
+
+    /// Sends an I/O request. The answer is an encoded term.
+    pub(in crate::node) fn request(&self, out: &Outgoing, request: &Term) -> oneshot::Receiver<Vec<u8>> {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let (answer, receiver) = oneshot::channel();
+        self.waiting.lock().insert(number, answer);
+        let mut payload = Vec::new();
+        // The pid and the number identify the request. OTP's origin returns both unchanged in its reply.
+        writer::pid(&mut payload, "nonode@nohost", [1, 0, 0]);
+        writer::integer(&mut payload, number.into());
+        request.append(&mut payload);
+        out.hold(|queue| {
+            // This cannot fail, because the request is far below the frame limit.
+            let _ = message::append(queue, FRAME_LIMIT, &ToOrigin::IoRequest, &payload);
+        });
+        receiver
+    }
+
+    /// Prints a `[peer]` note on the console. Unlike a write to standard error, this never blocks.
+    pub(in crate::node) fn note(&self, out: &Outgoing, text: &str) {
+        // The answer to the request is not needed.
+        drop(self.request(out, &put_chars(&format!("[peer] {text}\n"))));
+    }
+
+    /// Handles the origin's answer to an I/O request. `payload` holds two terms that identify the request, followed by
+    /// the answer.
+    pub(in crate::node) fn answered(&self, payload: &[u8]) {
+        let mut reader = Reader::new(payload);
+        if reader.skip().is_ok()
+            && let Ok(number) = reader.unsigned()
+            && let Some(answer) = self.waiting.lock().remove(&number)
+        {
+            // Fails if the caller has given up.
+            let _ = answer.send(reader.rest().to_vec());
+        }
+    }
+}
+
+fn put_chars(text: &str) -> Term {
+    let name = |name| Term::Atom(Atom::new(name));
+    Term::Tuple(vec![name("put_chars"), name("unicode"), Term::Binary(text.as_bytes().to_vec())])
+}

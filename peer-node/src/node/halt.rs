@@ -1,0 +1,235 @@
+//! How a node exits: gracefully with its stop hooks, or at once when it loses its origin.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use peer_base::os;
+use peer_base::util::mutex::{Condvar, Mutex};
+use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN};
+use rustix::process::Signal;
+use tokio::sync::Semaphore;
+
+use super::descriptors;
+use super::runtime::{self, NodeRuntime};
+use crate::diag::panic;
+use crate::protocol::wire::message::{self, ToOrigin};
+
+/// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism. The time counts from
+/// when main reports the node as started or, if main has not blocked since then, from when main first blocks.
+const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
+
+/// The exit status of a node whose control connection closed, as in OTP.
+const CONNECTION_LOST: i32 = 1;
+/// The exit status of a node whose stop hook panicked. It is the same as for a program whose main panicked.
+pub(super) const PANICKED: i32 = 101;
+
+type Hook = Box<dyn FnOnce() + Send>;
+
+/// What a graceful stop does.
+struct Plan {
+    hooks: Vec<Hook>,
+    after_hooks: AfterHooks,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AfterHooks {
+    Halt,
+    /// Main runs concurrently with the node. If there are no stop hooks, the process gets SIGTERM.
+    Terminate,
+    /// Main awaits [`stopping`], and ends the process itself.
+    LeaveToMain,
+}
+
+static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
+/// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown, and a snapshot
+/// of the main thread at that moment.
+static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
+static PLANNED: Condvar = Condvar::new();
+/// This semaphore is closed to tell main that it must end the process.
+static STOPPING: Semaphore = Semaphore::const_new(0);
+
+fn plan(change: impl FnOnce(&mut Plan)) {
+    change(&mut PLAN.lock());
+    PLANNED.notify_all();
+}
+
+/// Records that main has reported the node as started.
+pub(super) fn main_started() {
+    // The first report counts.
+    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::MainThread::now()));
+}
+
+/// Records that the program's main runs concurrently with this node.
+pub(super) fn has_main() {
+    PLAN.lock().after_hooks = AfterHooks::Terminate;
+}
+
+/// Ends this process at once, with the exit status `status`. Earlier output and messages still reach the origin. Stop
+/// hooks do not run.
+///
+/// It corresponds to OTP's `erlang:halt/1`.
+///
+/// ```
+/// use peer::prelude::*;
+/// #[remote]
+/// fn give_up() { peer::node::halt(3) }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// let error = peer.call(give_up, ()).await.unwrap_err();
+/// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
+/// # Ok(()) }
+/// ```
+pub fn halt(status: i32) -> ! {
+    os::expect_exit();
+    if let Some(node) = runtime::get() {
+        if let Some(erlang) = &node.erlang {
+            erlang.print(&node.out);
+        }
+        node.out.finish(&message::small(&ToOrigin::Bye), Deadline::after(LAST_WORDS));
+    }
+    end_group();
+    #[expect(clippy::disallowed_methods, reason = "to halt means to end the process")]
+    std::process::exit(status)
+}
+
+/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a keeper.
+static KEPT: OnceLock<bool> = OnceLock::new();
+
+/// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per thread.
+pub(super) fn find_keeper() {
+    // This cannot fail, because the function runs only once, before main.
+    let _ = KEPT.set(os::dies_with_parent());
+}
+
+/// Kills the other processes in this node's process group. The node leaves the group first, so that it exits with its
+/// own status. This is needed only on another machine, or under a wrapper command that stays alive. Otherwise the
+/// keeper is the parent, and ends all descendants.
+fn end_group() {
+    if KEPT.get() == Some(&true) {
+        return;
+    }
+    let own = rustix::process::getpid();
+    let parent = rustix::process::getpgid(rustix::process::getppid());
+    if rustix::process::getpgrp() == own
+        && let Ok(group) = parent
+        && rustix::process::setpgid(None, Some(group)).is_ok()
+    {
+        // Fails if the group is empty.
+        let _ = rustix::process::kill_process_group(own, Signal::KILL);
+    }
+}
+
+/// Registers `hook` to run when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful). Hooks run
+/// in reverse order of registration, and must finish within the time-out of that policy. Then the node halts, unless it
+/// uses [`stopping`].
+///
+/// A server that shuts down gracefully on SIGTERM needs no hook, because a node that runs its main and has no hook gets
+/// SIGTERM. To run an async function in a hook, use tokio's `Handle::block_on`. For a `select!`, see [`stopping`].
+///
+/// ```
+/// use peer::prelude::*;
+/// # use std::time::Duration;
+/// #[remote]
+/// fn prepare(note: peer::Address<String>) {
+///     peer::node::on_stop(move || note.send("flushed".to_owned()));
+/// }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let notes = mailbox::<String>("notes");
+/// let peer = peer::start(StartOptions::new().shutdown(Shutdown::Graceful(Duration::from_secs(5)))).await?;
+/// peer.call(prepare, (notes.address(),)).await?;
+/// peer.stop().await?;
+/// assert_eq!(notes.recv().await?, "flushed");
+/// # Ok(()) }
+/// ```
+pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
+    plan(|plan| plan.hooks.push(Box::new(hook)));
+}
+
+/// Completes when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful), after its stop hooks.
+/// Use it in the `select!` of a server, or as the shutdown signal of a framework. After the first call of this
+/// function, main must end the process itself, in the time that the policy gives. In a process that is not a node, it
+/// never completes.
+///
+/// A main that handles SIGTERM does not need this function. A node without a main must call [`halt`] after the future
+/// completes.
+///
+/// ```
+/// # async fn serve(listener: tokio::net::TcpListener) -> std::io::Result<()> {
+/// loop {
+///     tokio::select! {
+///         client = listener.accept() => drop(client?), // where a server would serve
+///         () = peer::node::stopping() => return Ok(()),
+///     }
+/// }
+/// # }
+/// ```
+pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
+    plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
+    async {
+        // The semaphore never has a permit, so this waits until the semaphore is closed, which signals the stop.
+        let _ = STOPPING.acquire().await;
+    }
+}
+
+/// Runs the stop hooks. Then exits with `status`, or tells main to end the process.
+pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
+    wait_for_main();
+    let (mut has_hooks, mut status) = (false, status);
+    while let Some(hook) = { PLAN.lock().hooks.pop() } {
+        has_hooks = true;
+        // If a stop hook panics, the panic hook has already printed the panic. The remaining stop hooks still run.
+        if let Err(payload) = catch_unwind(AssertUnwindSafe(hook)) {
+            status = PANICKED;
+            panic::quietly(|| drop(payload));
+        }
+    }
+    let after_hooks = PLAN.lock().after_hooks;
+    match after_hooks {
+        AfterHooks::LeaveToMain => STOPPING.close(),
+        AfterHooks::Terminate if !has_hooks => {
+            node.out.flush();
+            // A process may always signal itself.
+            let _ = rustix::process::kill_process(rustix::process::getpid(), Signal::TERM);
+        }
+        AfterHooks::Halt | AfterHooks::Terminate => halt(status),
+    }
+}
+
+/// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
+fn wait_for_main() {
+    let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
+    // For a server that has been running for a while, this deadline has already passed.
+    let mut deadline = has_waited().map(|(deadline, _)| *deadline);
+    let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
+    loop {
+        // The deadline starts when main first blocks. On a busy machine, main may not have run yet, and it may first
+        // block on the `PLAN` lock.
+        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
+        // No event reports a new signal handler, so this loop polls. The wait below also gives the code that installed
+        // the handler time to finish its setup.
+        let is_handled = os::handles(Signal::TERM);
+        let is_planned = PLANNED.wait_while_for(PLAN.lock(), LOOK_AGAIN, is_unplanned);
+        if is_planned || is_handled || deadline.is_some_and(|deadline| deadline.left().is_zero()) {
+            return;
+        }
+    }
+}
+
+/// Ends this process and everything in its group at once, since the control connection is lost.
+pub(crate) fn connection_lost() -> ! {
+    if descriptors::are_closed() {
+        // The server has closed the node's descriptors. Wait before exiting: a crash may follow, and its exit status is
+        // more informative. Otherwise the origin kills this process, and reports why.
+        let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
+        while !deadline.left().is_zero() {
+            std::thread::park_timeout(deadline.left());
+        }
+    }
+    let own = rustix::process::getpid();
+    if rustix::process::getpgrp() == own {
+        // This also kills the node itself. Its exit status does not matter, because the connection is gone.
+        let _ = rustix::process::kill_process_group(own, Signal::KILL);
+    }
+    os::exit_now(CONNECTION_LOST)
+}

@@ -1,0 +1,34 @@
+//! The hook that runs before `main`. It turns a process that an origin has started into a node.
+
+use peer_base::os;
+
+use super::{boot, erlang, extension, serve};
+use crate::protocol::wire::{MAIN, SELF};
+
+os::before_main!(before_main);
+
+/// Runs in every process that links this crate, so it must be cheap in a process that is not a node.
+fn before_main(start: &os::Start) {
+    // Keeps this text in the executable: an origin searches for it if a process does not become a node.
+    std::hint::black_box(MAIN);
+    let args = start.args();
+    os::loader::hide_variable(start);
+    let has_tests = extension::get().before_main(start, &args);
+    erlang::offer_functions();
+    let Some(at) = args.iter().position(|arg| arg == SELF || arg == MAIN) else {
+        if !has_tests && let Some(prepared) = erlang::prepare(&args, start) {
+            *boot::PREPARED.lock() = Some(prepared);
+        } else {
+            extension::get().before_main_of_origin(has_tests);
+        }
+        return;
+    };
+    start.hide(at);
+    let prepared = boot::prepare(args[at + 1..].to_vec());
+    // The `main` of a test executable would run the tests again, in every node.
+    if args[at] == SELF || has_tests {
+        start.run_later_constructors();
+        serve::serve_here(prepared);
+    }
+    *boot::PREPARED.lock() = Some(prepared);
+}

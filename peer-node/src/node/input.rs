@@ -1,0 +1,62 @@
+//! The standard input of a node. A dedicated thread writes the test's input to the pipe, so that a full pipe blocks
+//! nothing else.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+use std::sync::mpsc;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+
+/// The writing end of standard input.
+pub(super) struct Feeder(Mutex<InputState>);
+
+enum InputState {
+    Closed,
+    Open(OwnedFd),
+    Writing(mpsc::Sender<Vec<u8>>),
+}
+
+impl Feeder {
+    /// Creates a closed standard input, from which reads return end-of-file.
+    pub(super) fn closed() -> Self {
+        Self(Mutex::new(InputState::Closed))
+    }
+
+    pub(super) fn open(write: OwnedFd) -> Self {
+        Self(Mutex::new(InputState::Open(write)))
+    }
+
+    pub(super) fn feed(&self, bytes: &[u8]) -> io::Result<()> {
+        let mut state = self.0.lock();
+        if matches!(*state, InputState::Open(_))
+            && let InputState::Open(write) = std::mem::replace(&mut *state, InputState::Closed)
+        {
+            *state = InputState::Writing(writer(write)?);
+        }
+        if let InputState::Writing(sender) = &*state {
+            // Fails if standard input was closed.
+            let _ = sender.send(bytes.to_vec());
+        }
+        Ok(())
+    }
+
+    /// Closes standard input. Reads return the remaining input, and then end-of-file.
+    pub(super) fn end(&self) {
+        *self.0.lock() = InputState::Closed;
+    }
+}
+
+fn writer(write: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
+    let (sender, chunks) = mpsc::channel::<Vec<u8>>();
+    let mut pipe = File::from(write);
+    let write_all = move || {
+        for chunk in chunks {
+            if pipe.write_all(&chunk).is_err() {
+                return; // standard input was closed
+            }
+        }
+    };
+    threads::spawn("peer-input", write_all).map(|()| sender)
+}

@@ -1,0 +1,110 @@
+//! The lead: the right to read the control connection.
+//!
+//! The leader releases the lead before it runs a call. Followers sleep, and watch the connection only
+//! while the lead is free. So a follower wakes only if a message arrives during a call, and a short call wakes no thread.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::sync::MutexGuard;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use peer_base::os::Wakeups;
+use peer_base::util::mutex::{Condvar, Mutex};
+
+use super::descriptors::set_aside;
+use crate::protocol::link::blocking::Incoming;
+
+/// How long a node that cannot start more threads waits for a thread that has just replied to become free for the next
+/// call.
+const THREAD_RETURN: Duration = Duration::from_millis(50);
+
+/// The maximum number of threads that wait for the lead. Additional threads exit.
+const FOLLOWERS: usize = 8;
+
+pub(super) type Leader<'a> = MutexGuard<'a, Incoming>;
+
+pub(super) struct Lead {
+    incoming: Mutex<Incoming>,
+    wakeups: Wakeups,
+    is_watched: AtomicBool,
+    /// Whether a follower is already being woken. With this flag, a burst of calls needs only one wake-up write.
+    is_waking: AtomicBool,
+    /// How many threads wait for the lead.
+    followers: Mutex<usize>,
+    joined: Condvar,
+}
+
+impl Lead {
+    /// Creates the lead without a leader. The first follower will acquire it.
+    pub(super) fn new(incoming: Incoming) -> io::Result<Self> {
+        let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| set_aside(fd))?;
+        let (is_watched, is_waking, followers, joined) = Default::default();
+        Ok(Self { incoming: Mutex::new(incoming), wakeups, is_watched, is_waking, followers, joined })
+    }
+
+    /// Registers the calling thread or a new thread as a follower, which must then call [`wait`](Self::wait). Returns
+    /// false if there are already enough followers.
+    pub(super) fn join(&self) -> bool {
+        let mut followers = self.followers.lock();
+        if *followers >= FOLLOWERS {
+            return false;
+        }
+        *followers += 1;
+        if *followers == 1 {
+            self.joined.notify_one();
+        }
+        true
+    }
+
+    /// Undoes [`join`](Self::join).
+    pub(super) fn leave(&self) {
+        *self.followers.lock() -= 1;
+    }
+
+    pub(super) fn has_follower(&self) -> bool {
+        *self.followers.lock() > 0
+    }
+
+    /// Whether there is a follower. Gives a thread that has just replied a moment to join.
+    pub(super) fn has_follower_soon(&self) -> bool {
+        self.joined.wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| *followers == 0)
+    }
+
+    /// Waits until the connection needs a leader, and makes this follower the leader.
+    pub(super) fn wait(&self) -> Leader<'_> {
+        loop {
+            self.wakeups.wait();
+            self.is_waking.swap(false, Ordering::AcqRel);
+            if let Some(leader) = self.take() {
+                self.leave();
+                return leader;
+            }
+        }
+    }
+
+    /// Takes the lead if it is free.
+    pub(super) fn take(&self) -> Option<Leader<'_>> {
+        let leader = self.incoming.try_lock()?;
+        if self.is_watched.swap(false, Ordering::Relaxed) {
+            self.wakeups.ignore_input();
+        }
+        Some(leader)
+    }
+
+    /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
+    pub(super) fn release(&self, leader: Leader<'_>) {
+        // Unlock before enabling wake-ups, because a follower that wakes and finds the lead taken goes back to sleep.
+        drop(leader);
+        self.wakeups.wake_on_input();
+        self.is_watched.store(true, Ordering::Relaxed);
+    }
+
+    /// Frees the lead, and wakes a follower.
+    pub(super) fn pass(&self, leader: Leader<'_>) {
+        drop(leader);
+        if !self.is_waking.swap(true, Ordering::AcqRel) {
+            self.wakeups.wake();
+        }
+    }
+}

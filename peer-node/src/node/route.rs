@@ -1,0 +1,102 @@
+//! Routes messages: to a mailbox of this process, down to a peer, or up to the origin.
+
+use std::borrow::Borrow;
+use std::sync::{Arc, OnceLock, Weak};
+
+use peer_base::os;
+use peer_base::util::mutex::Mutex;
+use serde::Serialize;
+
+use super::{extension, runtime};
+use crate::api::codec::Encoding;
+use crate::api::mailbox::{Address, Mailbox, Mailboxes, Message, ROOT, Target, home};
+
+/// The mailboxes of each scope of this process that is still in use.
+static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
+
+pub fn root() -> &'static Arc<Mailboxes> {
+    static ROOT: OnceLock<Arc<Mailboxes>> = OnceLock::new();
+    ROOT.get_or_init(mailboxes)
+}
+
+pub fn mailboxes() -> Arc<Mailboxes> {
+    let new = Arc::new(Mailboxes::new(os::build_id()));
+    let mut all = MAILBOXES.lock();
+    all.retain(|mailboxes| mailboxes.strong_count() > 0);
+    all.push(Arc::downgrade(&new));
+    new
+}
+
+/// Delivers a message that was sent to the scope that owns `mailboxes`. The error says why the message was dropped.
+pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), String> {
+    match &message.to {
+        Target::Name(_) => mailboxes.put(message),
+        // This runs on the I/O thread, which must not wait.
+        _ => send(message, false),
+    }
+}
+
+/// Sends a message to an address. If `patient` is true, the call may block. The error says why the message was dropped.
+fn send(message: Message, patient: bool) -> Result<(), String> {
+    let Target::Address { home: its_home, table, name } = &message.to else {
+        return Err("dropped a message without an address".to_owned());
+    };
+    if *its_home == home() {
+        if *table == ROOT {
+            return root().put(message);
+        }
+        let found = MAILBOXES.lock().iter().filter_map(Weak::upgrade).find(|mailboxes| mailboxes.id() == *table);
+        return match found {
+            Some(mailboxes) => mailboxes.put(message),
+            None => Err(format!("dropped a message for mailbox `{name}`: its scope has ended")),
+        };
+    }
+    match extension::get().send_to_peer(*its_home, &message) {
+        Some(sent) => sent.map_err(|error| error.to_string()),
+        None => {
+            let unknown = || format!("dropped a message for mailbox `{name}`: unknown address");
+            runtime::get().map(|node| node.post(&message, patient)).ok_or_else(unknown)
+        }
+    }
+}
+
+/// Reports on the console why a message was dropped, if it was.
+pub(super) fn note_if_dropped(sent: Result<(), String>) {
+    if let Err(why) = sent {
+        extension::get().note(&why);
+    }
+}
+
+/// Opens the mailbox `name` of the current scope or, in a node, of the node.
+///
+/// ```
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let inbox = peer::mailbox::<u32>("inbox");
+/// inbox.address().send(7);
+/// assert_eq!(inbox.recv().await?, 7);
+/// # Ok(()) }
+/// ```
+pub fn mailbox<T>(name: &str) -> Mailbox<T> {
+    extension::get().mailboxes().as_ref().unwrap_or_else(|| root()).open(name)
+}
+
+/// Sends `message` to the mailbox `name` in the root scope of a node that runs this build. If the message is dropped,
+/// the console says so.
+pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
+    let to = Target::Address { home, table: ROOT, name: name.to_owned() };
+    send_encoded(Message::new(to, Encoding::Postcard, message));
+}
+
+fn send_encoded(message: Result<Message, String>) {
+    note_if_dropped(message.and_then(|message| send(message, true)));
+}
+
+impl<T: Serialize> Address<T> {
+    /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its origin, or in another
+    /// peer of that origin. If the message is dropped, the console says so.
+    ///
+    /// See [`Mailbox`](crate::Mailbox) for an example.
+    pub fn send(&self, message: impl Borrow<T>) {
+        send_encoded(Message::new(self.target(), self.encoding(os::build_id()), message.borrow()));
+    }
+}

@@ -1,0 +1,187 @@
+//! Serves the control connection with a leader and followers.
+//!
+//! The leader thread reads the connection. Before it runs a call, it releases the [`Lead`]. Afterwards it sends the
+//! reply itself, and takes the lead back if it is still free. So a short call needs no second thread, and a long call
+//! does not block other calls. The replies to a burst of calls are sent together, at the latest by the next leader.
+
+use std::thread;
+
+use peer_base::os;
+use peer_base::util::buffers;
+use peer_base::util::threads;
+
+use super::boot::{self, Prepared};
+use super::lead::Lead;
+use super::runtime::{self, NodeRuntime};
+use super::{barrier, call, descriptors, erlang, halt, route};
+use crate::api::mailbox::Message;
+use crate::diag::panic::{self, PanicOutput};
+use crate::protocol::link::blocking::Incoming;
+use crate::protocol::wire::frame::Item;
+use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
+
+/// Serves a node without main: starts its threads, reports it as started, and never returns.
+pub(crate) fn serve_here(prepared: Prepared) -> ! {
+    os::ignore_sigpipe();
+    os::report_stack_overflow();
+    if let Ok(name) = std::ffi::CString::new(prepared.name()) {
+        // Set the process name, because `ps` would otherwise show "exe".
+        os::set_process_name(&name);
+    }
+    serve_beside(prepared).started();
+    loop {
+        thread::park();
+    }
+}
+
+/// Starts serving the control connection on new threads, and returns to the caller.
+pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
+    if descriptors::are_closed() {
+        halt::connection_lost();
+    }
+    panic::record_panics(PanicOutput::Print);
+    os::at_exit(panic::finish_printing);
+    let (node, incoming) = prepared.connect().unwrap_or_else(|error| boot::fail(&error.to_string()));
+    let node = runtime::enter(node);
+    if node.spec.is_watched
+        && let Some(console) = descriptors::console()
+    {
+        // If this node runs its main, this installs the crash handlers after the standard library's own handlers.
+        os::announce_crashes(console);
+    }
+    erlang::relay_console(node);
+    let lead = Lead::new(incoming)
+        .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
+    let lead = Box::leak(Box::new(lead));
+    // Start two threads now, one to read and one to run calls. A started node then works even if it cannot start more
+    // threads later.
+    if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
+        boot::fail(&format!("cannot start a thread for calls: {error}; see `ulimit -u`"));
+    }
+    node
+}
+
+/// Starts a thread that takes the lead when it is free.
+fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
+    // Count the follower before its thread starts, so that no other thread also starts one.
+    if !lead.join() {
+        return Ok(());
+    }
+    let run = move || {
+        os::watch_this_thread();
+        serve(node, lead);
+        while lead.join() {
+            serve(node, lead);
+        }
+    };
+    threads::spawn_for_calls("peer-call", run).inspect_err(|_| lead.leave())
+}
+
+/// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
+fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
+    // With heartbeats, some thread must always be reading, because only a reader notices that they have stopped.
+    let must_read = matches!(node.spec.connect, Connect::Tcp { heartbeat: true, .. });
+    let mut incoming = lead.wait();
+    loop {
+        let frame = next_frame(node, &mut incoming);
+        let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else { protocol_broken(node) };
+        if !matches!(message, ToPeer::Call { .. }) {
+            incoming.acknowledge();
+        }
+        let (seq, function) = match message {
+            ToPeer::Call { seq, function } => (Some(seq), function),
+            ToPeer::Cast { function } => (None, function),
+            other => {
+                handle(node, other, payload);
+                buffers::recycle(frame);
+                continue;
+            }
+        };
+        if !lead.has_follower()
+            && let Err(error) = follower(node, lead)
+            && !lead.has_follower_soon()
+        {
+            // Refuse the call, because the leader must keep reading. No other thread would notice a halt request or a
+            // closed connection.
+            call::refuse(node, seq, &format!("the node cannot start a thread for the call: {error}"));
+            continue;
+        }
+        // Wake a follower at once if there is buffered input or queued output, which must not wait for this call.
+        if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
+            lead.pass(incoming);
+        } else {
+            lead.release(incoming);
+        }
+        if !call::run(node, seq, &function, payload) {
+            node.out.flush();
+        }
+        buffers::recycle(frame);
+        // If this thread becomes the leader again, it flushes its reply before it waits for the next frame.
+        match lead.take() {
+            Some(leader) => incoming = leader,
+            None => return node.out.flush(),
+        }
+    }
+}
+
+/// Reads the next frame. The frame is copied, so that the next leader can reuse the read buffer.
+fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
+    loop {
+        match incoming.stream.next() {
+            Ok(Some(Item::Frame(frame))) => return buffers::copy(frame),
+            Ok(None) => {}
+            Ok(Some(Item::Console(_))) | Err(_) => protocol_broken(node),
+        }
+        node.out.flush_before_read();
+        if incoming.fill() == 0 {
+            halt::connection_lost();
+        }
+    }
+}
+
+/// Handles a message that is not a call, on the leader's thread.
+fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
+    match message {
+        _ if erlang::intercept(node, &message, payload) => {}
+        ToPeer::Message { to, type_name, encoding } => {
+            let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
+            route::note_if_dropped(route::deliver(route::root(), message));
+        }
+        // Ignore the halt if a crash is pending. The crash ends the node, once this thread has read the origin's answer
+        // to the crash notice.
+        ToPeer::Halt if os::has_unseen_crash() => {}
+        ToPeer::Halt => halt::halt(0),
+        ToPeer::Shutdown => {
+            // Run the stop hooks on another thread. A hook may be slow, or may wait for a message that the leader has
+            // to read.
+            let hooks = threads::spawn("peer-stop", || halt::shut_down(node, 0));
+            if hooks.is_err() {
+                halt::halt(0);
+            }
+        }
+        ToPeer::Input => {
+            if let Err(error) = node.input.feed(payload) {
+                node.note(&format!("closed standard input: cannot start a thread for it: {error}; see `ulimit -u`"));
+            }
+        }
+        ToPeer::EndOfInput => node.input.end(),
+        ToPeer::Barrier { id, verdict } => barrier::answered(id, verdict),
+        ToPeer::Backtrace { seq, panic } => call::send_result(node, seq, move || panic::backtrace(panic).into()),
+        ToPeer::Places { seq } => call::send_result(node, seq, call::places),
+        ToPeer::IsCaught { seq, location } => {
+            let location = location.to_owned();
+            call::send_result(node, seq, move || vec![0; usize::from(panic::is_caught(&location))]);
+        }
+        ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
+        ToPeer::Seen => os::crash_is_seen(),
+        ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
+        // A second boot specification and an unrequested reply have no effect. `serve` runs calls.
+        ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Cast { .. } => {}
+    }
+}
+
+/// Ends the node: the origin sent bytes that are not a message, so nothing after them can be trusted.
+fn protocol_broken(node: &NodeRuntime) -> ! {
+    node.note("the origin sent an invalid message, so the node exits");
+    halt::connection_lost()
+}

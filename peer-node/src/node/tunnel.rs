@@ -1,0 +1,78 @@
+//! Runs the control connection to a Rust origin over Erlang distribution.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, OnceLock};
+
+use peer_base::os;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::{Condvar, Mutex};
+use peer_base::util::threads;
+use peer_base::util::timeouts::{Deadline, LAST_WORDS};
+
+use super::runtime;
+use crate::distribution::{self, encoded};
+use crate::protocol::erlang::packets::Packets;
+use crate::protocol::erlang::tunnel;
+use crate::term::Term;
+
+struct Joined {
+    node: Arc<distribution::Node>,
+    /// The sending end of the control connection.
+    output: OwnedFd,
+    /// The id of the process that connected. It is checked at exit, because a forked child must not close the
+    /// connection.
+    os_pid: u32,
+}
+
+static JOINED: OnceLock<Joined> = OnceLock::new();
+/// Whether this process is exiting, and still waits for the origin to confirm the last frame.
+static IS_CLOSING: Mutex<bool> = Mutex::new(false);
+static CLOSED: Condvar = Condvar::new();
+
+pub(super) fn node() -> Option<Arc<distribution::Node>> {
+    JOINED.get().map(|joined| Arc::clone(&joined.node))
+}
+
+/// Joins the cluster of the process `origin`. Returns the reading and the writing end of the control connection.
+pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+    let options = distribution::node().name(name).cookie(cookie).epmd_port(epmd_port);
+    let Ok(Term::Pid(origin)) = Term::decode(origin) else { return Err(io::Error::other("the origin sent no pid")) };
+    let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
+    let (member, mut process) = (node.member(), node.process());
+    threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
+    let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
+    let own = encoded::term(&Term::Pid(process.pid().clone()));
+    // Errors are ignored below: an error closes a socket, which ends the node.
+    io_thread::spawn(async move {
+        let _ = tunnel::receive(&received, &mut process).await;
+        if std::mem::take(&mut *IS_CLOSING.lock()) {
+            CLOSED.notify_one();
+            // Keep the socket open, so that the process exits with its own status.
+            std::future::pending().await
+        }
+    });
+    io_thread::spawn(async move {
+        member.send_and_flush(&origin, own).await;
+        let _ = tunnel::send(sent, &member, &origin).await;
+    });
+    let _ = JOINED.set(Joined { node, output: output.try_clone()?, os_pid: std::process::id() }); // A node connects once.
+    os::at_exit(finish);
+    Ok((input, output))
+}
+
+/// Waits until the origin has received all frames that the node has written. The origin confirms this by ending its
+/// Erlang process for the connection.
+extern "C" fn finish() {
+    let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
+    let deadline = Deadline::after(LAST_WORDS);
+    if let Some(node) = runtime::get() {
+        // Flush and close the output now. A write after the shutdown would fail, and end the process with a different
+        // status.
+        node.out.finish(&[], deadline);
+    }
+    *IS_CLOSING.lock() = true;
+    if rustix::net::shutdown(&joined.output, rustix::net::Shutdown::Write).is_ok() {
+        CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.left(), |is_closing| *is_closing);
+    }
+}

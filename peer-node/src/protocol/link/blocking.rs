@@ -1,0 +1,290 @@
+//! The node's end of a control connection. It reads and writes on threads of its own, so that the node can always
+//! answer.
+
+use std::io;
+use std::net::{SocketAddr, TcpStream};
+use std::os::fd::OwnedFd;
+use std::sync::{MutexGuard, OnceLock};
+use std::time::Duration;
+
+use peer_base::os;
+use peer_base::util::buffers;
+use peer_base::util::mutex::{Condvar, Mutex};
+use peer_base::util::threads;
+use peer_base::util::timeouts::Deadline;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use crate::protocol::wire::dialect::Encode;
+use crate::protocol::wire::frame::{Item, Stream};
+
+/// Replies are held back for batching only until the send queue reaches this many bytes.
+const HELD: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Incoming {
+    pub fd: OwnedFd,
+    pub stream: Stream,
+}
+
+impl Incoming {
+    /// Reads more bytes, and returns how many were read. Returns 0 at the end of the connection or after an error.
+    pub(crate) fn fill(&mut self) -> usize {
+        loop {
+            match rustix::io::read(&self.fd, self.stream.spare()) {
+                Ok(bytes) => {
+                    self.stream.filled(bytes);
+                    return bytes;
+                }
+                Err(rustix::io::Errno::INTR) => {}
+                Err(_) => return 0,
+            }
+        }
+    }
+
+    /// Sends a TCP acknowledgement at once if the other end delays its next message until it gets one. Only messages
+    /// without a reply need this, because a reply carries the acknowledgement of its call.
+    pub(crate) fn acknowledge(&self) {
+        if self.stream.is_delayed() {
+            os::acknowledge(&self.fd);
+        }
+    }
+
+    /// Waits for the next frame. Returns `None` at the end of the connection, and after bytes that are not a frame.
+    pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
+        loop {
+            match self.stream.next() {
+                Ok(Some(Item::Frame(frame))) => return Some(frame.to_vec()),
+                Ok(Some(Item::Console(_))) | Err(_) => return None,
+                Ok(None) => {}
+            }
+            if self.fill() == 0 {
+                return None;
+            }
+        }
+    }
+}
+
+/// The node's sending end of the connection. If several threads send at the same time, the first thread writes the data
+/// of all of them.
+#[derive(Debug)]
+pub struct Outgoing {
+    fd: OwnedFd,
+    state: Mutex<SendQueue>,
+    /// Notified when a thread stops sending.
+    idle: Condvar,
+    /// Called when the connection is lost.
+    lost: fn() -> !,
+    /// The encoder for outgoing frames. Set only if the origin speaks another dialect.
+    dialect: OnceLock<Box<dyn Encode>>,
+}
+
+#[derive(Debug, Default)]
+struct SendQueue {
+    queue: Vec<u8>,
+    sending: bool,
+    /// The number of threads that are waiting for `sending` to become false.
+    waiting: usize,
+    /// Whether the final message has been queued. Later messages are dropped.
+    finished: bool,
+}
+
+impl Outgoing {
+    pub fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
+        Self { fd, lost, state: Mutex::default(), idle: Condvar::new(), dialect: OnceLock::new() }
+    }
+
+    /// Makes `encoder` translate all frames that are sent from now on.
+    pub fn translate(&self, encoder: impl Encode + 'static) {
+        // `set` cannot fail: this method is called once, before anything is sent.
+        let _ = self.dialect.set(Box::new(encoder));
+    }
+
+    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns false if the queue
+    /// is now so long that it should be flushed at once.
+    pub(crate) fn hold(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+        let mut state = self.state.lock();
+        if !state.finished {
+            write(&mut state.queue);
+        }
+        state.queue.len() < HELD
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.state.lock().queue.is_empty()
+    }
+
+    /// Sends the queue, or leaves it to the thread that is sending. Waits while the queue is too long: this slows down
+    /// a thread that sends faster than the origin reads.
+    pub fn flush(&self) {
+        let mut state = self.state.lock();
+        while state.sending && state.queue.len() > HELD {
+            state = self.wait_idle(state);
+        }
+        self.send_all(state);
+    }
+
+    /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never waits for another
+    /// thread.
+    pub(crate) fn flush_if_idle(&self) {
+        self.send_all(self.state.lock());
+    }
+
+    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe for the thread that must read next: it does not block on a
+    /// half-duplex connection.
+    pub(crate) fn flush_before_read(&'static self) {
+        if let Some(encoder) = self.dialect.get().filter(|encoder| encoder.is_half_duplex()) {
+            return self.flush_without_blocking(&**encoder);
+        }
+        self.flush_if_idle();
+    }
+
+    /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP origin does not read
+    /// while its own write blocks, so a blocking write here could deadlock both sides.
+    fn flush_without_blocking(&'static self, encoder: &dyn Encode) {
+        let mut state = self.state.lock();
+        if state.sending || state.finished || state.queue.is_empty() {
+            return;
+        }
+        let bytes = encoder.encode(&state.queue);
+        buffers::clear(&mut state.queue);
+        // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost connection.
+        let sent = rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
+        if sent == bytes.len() {
+            return buffers::recycle(bytes);
+        }
+        state.sending = true;
+        let send_rest = move || {
+            self.write_bytes(&bytes[sent..]);
+            buffers::recycle(bytes);
+            self.state.lock().sending = false;
+            self.idle.notify_all();
+            self.flush_if_idle();
+        };
+        if threads::spawn("peer-send", send_rest).is_err() {
+            (self.lost)();
+        }
+    }
+
+    /// Sends the queue followed by `last`, and drops all later messages. Waits only until `deadline`, because the
+    /// origin may have stopped reading.
+    pub fn finish(&'static self, last: &[u8], deadline: Deadline) {
+        let mut state = self.state.lock();
+        if !state.finished {
+            state.queue.extend_from_slice(last);
+            state.finished = true;
+        }
+        drop(state);
+        // A write may block for ever, so another thread does it. If no thread can be started, this one has to write.
+        if threads::spawn("peer-last", || self.drain()).is_err() {
+            self.drain();
+        }
+        let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
+        self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
+        // Wait until the kernel has sent everything: exiting with unread input resets a TCP connection, which discards
+        // unsent data.
+        if os::be_writable_when_sent(&self.fd) {
+            let left = Timespec::try_from(deadline.left()).ok();
+            let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
+        }
+    }
+
+    /// Sends until the queue is empty, including what other threads add.
+    fn drain(&self) {
+        loop {
+            let mut state = self.state.lock();
+            while state.sending {
+                state = self.wait_idle(state);
+            }
+            if state.queue.is_empty() {
+                return;
+            }
+            self.send_all(state);
+        }
+    }
+
+    fn wait_idle<'a>(&self, mut state: MutexGuard<'a, SendQueue>) -> MutexGuard<'a, SendQueue> {
+        state.waiting += 1;
+        state = self.idle.wait(state);
+        state.waiting -= 1;
+        state
+    }
+
+    /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if another thread is
+    /// already sending.
+    fn send_all<'a>(&'a self, mut state: MutexGuard<'a, SendQueue>) {
+        if state.sending || state.queue.is_empty() {
+            return;
+        }
+        state.sending = true;
+        let mut bytes = Vec::new();
+        while !state.queue.is_empty() {
+            std::mem::swap(&mut bytes, &mut state.queue);
+            drop(state);
+            self.write_all(&bytes);
+            buffers::clear(&mut bytes);
+            state = self.state.lock();
+            if state.queue.is_empty() {
+                // Put the emptied buffer back, so that the next sender does not have to allocate.
+                std::mem::swap(&mut bytes, &mut state.queue);
+            }
+            if state.waiting > 0 {
+                break;
+            }
+        }
+        state.sending = false;
+        // Notify only if a thread waits, because each notification is a system call. `finish` also waits, but is not
+        // counted in `waiting`.
+        let is_awaited = state.waiting > 0 || state.finished;
+        drop(state);
+        if is_awaited {
+            self.idle.notify_all();
+        }
+    }
+
+    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read anything after a partial
+    /// frame.
+    fn write_all(&self, bytes: &[u8]) {
+        if let Some(encoder) = self.dialect.get() {
+            let bytes = encoder.encode(bytes);
+            self.write_bytes(&bytes);
+            return buffers::recycle(bytes);
+        }
+        self.write_bytes(bytes);
+    }
+
+    fn write_bytes(&self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            match rustix::io::write(&self.fd, bytes) {
+                Ok(written) => bytes = &bytes[written..],
+                Err(rustix::io::Errno::INTR) => {}
+                Err(_) => (self.lost)(),
+            }
+        }
+    }
+}
+
+/// Connects to the first address that answers before `deadline`. If the connection later carries no data for the
+/// duration `silence`, it counts as closed.
+pub fn connect(
+    addresses: &[SocketAddr],
+    deadline: Deadline,
+    silence: Option<Duration>,
+) -> io::Result<(OwnedFd, OwnedFd)> {
+    let mut failed = io::Error::other("the origin sent no address");
+    for (index, address) in addresses.iter().enumerate() {
+        // Split the remaining time, so that a dead address cannot use it all.
+        let others = u32::try_from(addresses.len() - index).unwrap_or(1);
+        match TcpStream::connect_timeout(address, deadline.left() / others) {
+            Ok(stream) => {
+                stream.set_nodelay(true)?;
+                stream.set_read_timeout(silence)?;
+                stream.set_write_timeout(silence)?;
+                let read = OwnedFd::from(stream);
+                let write = read.try_clone()?;
+                return Ok((read, write));
+            }
+            Err(error) => failed = io::Error::new(error.kind(), format!("{address}: {error}")),
+        }
+    }
+    Err(failed)
+}

@@ -1,0 +1,66 @@
+//! The origin's receiving end of a connection or a console.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use peer_base::os;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// A non-blocking descriptor that the I/O thread reads.
+#[derive(Debug)]
+pub struct Reader {
+    fd: AsyncFd<OwnedFd>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Read {
+    Bytes(usize),
+    Nothing,
+    End,
+}
+
+impl Reader {
+    pub fn new(fd: OwnedFd) -> io::Result<Self> {
+        Ok(Self { fd: os::watch(fd, Interest::READABLE)? })
+    }
+
+    /// Waits for data, and reads as much as fits in `buffer`. Returns 0 at end of file.
+    pub async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let mut ready = self.fd.readable().await?;
+            match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
+                Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
+                Ok(Ok(bytes)) => {
+                    // A short read has drained the descriptor, so clear its readiness. The next read then waits for a
+                    // new event, which is queued after the events of other descriptors. This way, a function's console
+                    // output is read before its reply.
+                    if (1..buffer.len()).contains(&bytes) {
+                        ready.clear_ready();
+                    }
+                    return Ok(bytes);
+                }
+                Ok(error) => return error,
+                Err(_would_block) => {}
+            }
+        }
+    }
+
+    /// Acknowledges what has been read, as [`os::acknowledge`] does.
+    pub fn acknowledge(&self) {
+        os::acknowledge(self.fd.get_ref());
+    }
+
+    /// Reads what has arrived, without waiting.
+    pub fn read_now(&self, buffer: &mut [u8]) -> Read {
+        loop {
+            return match rustix::io::read(&self.fd, &mut *buffer) {
+                Ok(0) => Read::End,
+                Ok(bytes) => Read::Bytes(bytes),
+                Err(rustix::io::Errno::INTR) => continue,
+                Err(rustix::io::Errno::AGAIN) => Read::Nothing,
+                Err(_) => Read::End,
+            };
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The remote functions of this executable, from a link-time table.
+
+use std::sync::OnceLock;
+
+use crate::protocol::wire::message::{Function, Refusal};
+
+mod remote;
+
+pub use remote::read_returned;
+pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
+pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
+
+/// The separator before the list of similar functions in the text of [`Refusal::Undef`]. Already released nodes send
+/// the list only in this form.
+const SIMILAR: &str = "; similar: ";
+
+/// Every `#[remote]` function that is linked into this executable.
+#[linkme::distributed_slice]
+pub static REMOTE_FUNCTIONS: [RemoteFunction];
+
+/// The remote functions that this crate itself defines. The link-time table holds only entries that macros generate.
+static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
+
+/// Registers this crate's own remote functions. Call it before `main`.
+pub fn add(own: &'static [RemoteFunction]) {
+    // Ignore a second call, which would register the same functions.
+    let _ = OWN.set(own);
+}
+
+/// A location in a source file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SourceLocation {
+    /// The path, as `file!` returns it.
+    pub file: &'static str,
+    /// The line number, starting at 1.
+    pub line: u32,
+    /// The column number, starting at 1.
+    pub column: u32,
+    /// The line and column inside the macro definition, if a macro generated the item. Used to order the items from one
+    /// macro call.
+    pub written: (u32, u32),
+}
+
+impl SourceLocation {
+    /// A placeholder for a table entry whose location is not set yet.
+    pub const NONE: Self = Self { file: "", line: 0, column: 0, written: (0, 0) };
+}
+
+impl std::fmt::Display for SourceLocation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}:{}:{}", self.file, self.line, self.column)
+    }
+}
+
+/// A function that can be called on any node that runs this code.
+#[derive(Debug)]
+pub struct RemoteFunction {
+    /// Returns the function's type name, by which `call` looks it up.
+    pub type_name: fn() -> &'static str,
+    /// The module path. `apply` looks a function up by module and name.
+    pub module: &'static str,
+    /// The name of the function, without its module.
+    pub name: &'static str,
+    /// The signature, for error messages.
+    pub signature: &'static str,
+    /// The number of arguments.
+    pub arity: usize,
+    /// An alternative module name for calls from Erlang, or an empty string if there is none.
+    pub erlang: &'static str,
+    /// The source location of the function's definition.
+    pub place: SourceLocation,
+    /// The handler with which a node runs the function.
+    pub handler: Handler,
+}
+
+/// How a node runs a function.
+#[derive(Debug)]
+pub enum Handler {
+    /// A synchronous function, which runs on the thread that read the call.
+    Sync(fn(EncodedCall<'_>) -> CallResult),
+    /// An async function, which runs on the node's runtime.
+    Async(fn(EncodedCall<'_>) -> AsyncCallResult),
+}
+
+/// Returns the remote functions of this executable, sorted by type name. Typed calls look functions up by that name.
+fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
+    static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
+    SORTED.get_or_init(|| {
+        let all = REMOTE_FUNCTIONS.iter().chain(OWN.get().copied().unwrap_or_default());
+        let mut all: Vec<_> = all.map(|function| (function, (function.type_name)())).collect();
+        all.sort_by_key(|(function, type_name)| (*type_name, function.module, function.name, function.place));
+        all
+    })
+}
+
+pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, String)> {
+    let all = functions();
+    // This lookup runs for every call, so it avoids allocating a `Vec`.
+    let found = match wanted {
+        Function::Typed(key) => {
+            let start = all.partition_point(|(_, type_name)| type_name < key);
+            first_two(all[start..].iter().take_while(|(_, type_name)| type_name == key))
+        }
+        Function::Named { module, name, .. } => {
+            let is_in = |function: &RemoteFunction| {
+                function.module == *module
+                    || (!function.erlang.is_empty()
+                        && [*module, module.trim_start_matches("Elixir.")].contains(&function.erlang))
+            };
+            first_two(all.iter().filter(|(function, _)| function.name == *name && is_in(function)))
+        }
+    };
+    match found {
+        (Some((one, _)), None) => Ok(one),
+        (None, _) => {
+            Err((Refusal::Undef, format!("there is no `#[remote]` function named `{wanted}`{}", similar(wanted))))
+        }
+        (Some((one, _)), Some((other, _))) => Err((
+            Refusal::Undef,
+            format!("two functions are named `{wanted}`, at {} and at {}: rename one of them", one.place, other.place),
+        )),
+    }
+}
+
+/// The paths of the user's functions in this executable.
+pub fn paths() -> Vec<String> {
+    REMOTE_FUNCTIONS.iter().map(|function| (function.type_name)().to_owned()).collect()
+}
+
+fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
+    (items.next(), items.next())
+}
+
+/// Lists the functions that have the wanted name in other modules, as a suffix for the error message.
+fn similar(wanted: &Function<'_>) -> String {
+    let Function::Named { name, .. } = wanted else { return String::new() };
+    let others: Vec<_> = functions()
+        .iter()
+        .filter(|(f, _)| f.name == *name)
+        .map(|(f, _)| format!("`{}::{}`", f.module, f.name))
+        .collect();
+    if others.is_empty() { String::new() } else { format!("{SIMILAR}{}", others.join(", ")) }
+}
+
+/// Whether the text of [`Refusal::Undef`] lists functions of the same name in other modules.
+pub fn lists_similar(text: &str) -> bool {
+    text.contains(SIMILAR)
+}

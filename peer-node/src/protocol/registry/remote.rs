@@ -1,0 +1,267 @@
+//! Remote functions as values: what `call` accepts, and how a node runs one on encoded arguments.
+
+use std::future::Future;
+use std::pin::Pin;
+
+use peer_base::diag::location::Location;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::api::codec::{self, Encoding};
+use crate::diag::failure::Failure;
+use crate::protocol::wire::message::Refusal;
+use crate::term;
+
+/// The prefix of the text of [`Refusal::Returned`], followed by the `Debug` output of a [`Failure`]. Already released
+/// nodes send this form.
+const RETURNED: &str = "it returned an error: ";
+
+/// A function that can be called with the arguments `A`. `M` distinguishes sync and async functions, and the kinds of
+/// their results.
+///
+/// It is implemented for functions of up to 12 arguments whose arguments and result can be sent.
+///
+/// ```
+/// use peer::{Peer, RemoteFn};
+/// #[peer::remote]
+/// fn double(n: u32) -> u32 { 2 * n }
+/// /// Asks all peers the same question.
+/// async fn ask<F, M>(peers: &[Peer], question: F, n: u32) -> Result<Vec<u32>, peer::Error>
+/// where
+///     F: RemoteFn<(u32,), M, Output = u32> + Copy,
+/// {
+///     let mut answers = Vec::new();
+///     for peer in peers {
+///         answers.push(peer.call(question, (n,)).await?);
+///     }
+///     Ok(answers)
+/// }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = peer::start(()).await?;
+/// assert_eq!(ask(&[peer.clone()], double, 2).await?, [4]);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+pub trait RemoteFn<A, M> {
+    /// What a call returns: the function's result, or the `T` of a [`peer::Result<T>`](crate::Result).
+    type Output: DeserializeOwned + 'static;
+    #[doc(hidden)]
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String>;
+    /// Re-encodes a postcard result as MessagePack, which includes the names of enum variants.
+    #[doc(hidden)]
+    fn to_message_pack(_result: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+}
+
+impl<F, A, M> RemoteFn<A, (Sync, M)> for F
+where
+    F: ReadArguments<A, Output: RemoteResult<M>>,
+    A: Arguments,
+{
+    type Output = <F::Output as RemoteResult<M>>::Output;
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
+        arguments.write(out)
+    }
+    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
+        to_message_pack::<Self::Output>(result)
+    }
+}
+
+impl<F, A, M> RemoteFn<A, (Async, M)> for F
+where
+    F: ReadArguments<A, Output: Future<Output: RemoteResult<M>>>,
+    A: Arguments,
+{
+    type Output = <<F::Output as Future>::Output as RemoteResult<M>>::Output;
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
+        arguments.write(out)
+    }
+    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
+        to_message_pack::<Self::Output>(result)
+    }
+}
+
+/// A tuple of arguments, in the postcard encoding that is used between identical builds.
+pub trait Arguments: Sized {
+    /// Appends the encoded arguments to `out`.
+    fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
+    /// Decodes the arguments from the start of `bytes`, and advances `bytes` past them.
+    fn read(bytes: &mut &[u8]) -> Result<Self, String>;
+}
+
+/// A function that takes the arguments `A`.
+pub trait ReadArguments<A> {
+    /// The return type of the function. For an async function, this is its future.
+    type Output;
+    /// Calls the function with `arguments`.
+    fn run(self, arguments: A) -> Self::Output;
+}
+
+/// Marks synchronous functions, which return their result directly.
+#[derive(Debug)]
+pub struct Sync;
+/// Marks async functions, which return a future.
+#[derive(Debug)]
+pub struct Async;
+
+/// A type that a remote function may return. The marker `M` selects whether the caller receives the whole value, or
+/// only the `T` of a `peer::Result<T>`.
+#[diagnostic::on_unimplemented(
+    message = "a call cannot send `{Self}` to another process",
+    label = "this type cannot be sent",
+    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and `Deserialize`",
+    note = "if only the error of a `Result` cannot be sent, return `peer::Result<T>`: `?` converts every error"
+)]
+pub trait RemoteResult<M> {
+    /// What a call returns.
+    type Output: Serialize + DeserializeOwned + 'static;
+    /// The value to send, or the error with which the call fails.
+    fn sent(self) -> Result<Self::Output, Failure>;
+}
+
+/// Marks results that the caller receives unchanged.
+#[derive(Debug)]
+pub struct Whole;
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Whole> for T {
+    type Output = T;
+    fn sent(self) -> Result<T, Failure> {
+        Ok(self)
+    }
+}
+
+// `Failure` does not implement serde's traits, so the two implementations never overlap.
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Failure> for Result<T, Failure> {
+    type Output = T;
+    fn sent(self) -> Self {
+        self
+    }
+}
+
+macro_rules! functions {
+    ($($argument:ident)*) => {
+        impl<F, R, $($argument),*> ReadArguments<($($argument,)*)> for F
+        where
+            F: Fn($($argument),*) -> R,
+        {
+            type Output = R;
+            #[allow(non_snake_case, clippy::unused_unit, reason = "one name for the type and the value")]
+            fn run(self, ($($argument,)*): ($($argument,)*)) -> R {
+                self($($argument),*)
+            }
+        }
+        impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments for ($($argument,)*) {
+            #[allow(non_snake_case, unused_variables, reason = "one name for type and value; there may be none")]
+            fn write(&self, out: &mut Vec<u8>) -> Result<(), String> {
+                let ($($argument,)*) = self;
+                $(codec::to_postcard($argument, out)?;)*
+                Ok(())
+            }
+            #[allow(unused_variables, reason = "there may be no arguments")]
+            fn read(bytes: &mut &[u8]) -> Result<Self, String> {
+                Ok(($(codec::take::<$argument>(bytes)?,)*))
+            }
+        }
+    };
+}
+
+macro_rules! functions_of_at_most {
+    () => { functions!(); };
+    ($first:ident $($rest:ident)*) => {
+        functions!($first $($rest)*);
+        functions_of_at_most!($($rest)*);
+    };
+}
+functions_of_at_most!(A1 A2 A3 A4 A5 A6 A7 A8 A9 A10 A11 A12);
+
+/// The encoded arguments of a call.
+#[derive(Debug)]
+pub struct EncodedCall<'a> {
+    pub encoding: Encoding,
+    pub arguments: &'a [u8],
+    /// The buffer to which the result is appended.
+    pub out: Vec<u8>,
+}
+
+/// On success, the request's `out` buffer with the encoded result appended. On failure, the reason why the call has no
+/// result.
+pub(crate) type CallResult = Result<Vec<u8>, (Refusal, String)>;
+pub(crate) type AsyncCallResult = Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
+
+/// Runs a sync function.
+pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
+where
+    F: ReadArguments<A, Output: RemoteResult<M>>,
+    A: Arguments + DeserializeOwned,
+{
+    let arguments = decode(&request)?;
+    encode(request.encoding, request.out, function.run(arguments))
+}
+
+/// Decodes the arguments of an async function. The future runs the function and encodes its result.
+pub fn answer_async<F, A, M>(function: F, request: EncodedCall<'_>) -> AsyncCallResult
+where
+    F: ReadArguments<A, Output: Future<Output: RemoteResult<M>> + Send + 'static> + Send + 'static,
+    A: Arguments + DeserializeOwned + Send + 'static,
+{
+    let arguments: A = decode(&request)?;
+    let EncodedCall { encoding, out, .. } = request;
+    // The function itself runs within the future, so that its panic counts as a panic of the call.
+    Ok(Box::pin(async move { encode(encoding, out, function.run(arguments).await) }))
+}
+
+fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String)> {
+    let mut bytes = request.arguments;
+    let arguments = match request.encoding {
+        Encoding::Postcard => A::read(&mut bytes).and_then(|arguments| codec::whole(arguments, bytes)),
+        Encoding::MessagePack => codec::from_message_pack(bytes),
+        Encoding::Term => term::decode(bytes),
+    };
+    arguments.map_err(|problem| (Refusal::BadArg, problem))
+}
+
+fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
+    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("{RETURNED}{failure:?}")))?;
+    let encoded = match encoding {
+        Encoding::Postcard => codec::to_postcard(&result, &mut out),
+        Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
+        Encoding::Term => term::append_owned(&result, &mut out),
+    };
+    match encoded {
+        Ok(()) => Ok(out),
+        Err(problem) => Err((Refusal::Codec, format!("cannot encode its result: {problem}"))),
+    }
+}
+
+fn to_message_pack<R: Serialize + DeserializeOwned>(result: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::new();
+    codec::to_message_pack(&codec::from_postcard::<R>(result).ok()?, &mut out).ok()?;
+    Some(out)
+}
+
+/// Decodes the text of [`Refusal::Returned`]: the message of the error, and the location of its `?`.
+pub fn read_returned(text: &str) -> (&str, Option<Location>) {
+    let text = text.strip_prefix(RETURNED).unwrap_or(text);
+    text.rsplit_once("\n  at ").map_or((text, None), |(message, location)| (message, Location::parse(location)))
+}
+
+/// A type that calls can send.
+#[diagnostic::on_unimplemented(
+    message = "a call cannot send `{Self}` to another process",
+    label = "this type cannot be sent",
+    note = "the type must own its data, be `Send`, and implement serde's `Serialize` and `Deserialize`"
+)]
+pub trait Sendable {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + 'static> Sendable for T {}
+
+/// Generated code calls this for each argument of a remote function, so that the compiler names a type that cannot be
+/// sent.
+pub fn assert_sendable<T: Sendable>() {}
+
+/// Generated code calls this for the result of a remote function, so that the compiler names a type that cannot be
+/// sent.
+pub fn assert_returnable<T: RemoteResult<M>, M>() {}

@@ -1,0 +1,30 @@
+//! The protocol between an origin and its peers. This code does no I/O, and no input can make it panic.
+//!
+//! Both directions carry frames: four bytes of big-endian length, then a message. A message is a header ([`message`],
+//! postcard) and a payload, which is the rest of the frame, in an encoding of its own. On standard output, all bytes
+//! before [`MAGIC`] and after a [`message::ToOrigin::Bye`] are text for the console.
+//!
+//! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`, `Halt`, `Shutdown`,
+//! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`.
+//! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`, `Message`, `Note`, `Pong`,
+//! `Bye`, `Arrive`, `Withdraw`.
+
+pub mod dialect;
+pub mod frame;
+pub(super) mod item;
+pub mod message;
+
+/// The argument that makes a process run as a node instead of running its `main`.
+pub const SELF: &str = "--peer-node=1:self";
+/// The argument that makes a process run as a node in addition to running its `main`.
+pub const MAIN: &str = "--peer-node=1:main";
+
+/// The bytes that a peer sends before its first frame.
+pub const MAGIC: &[u8; 12] = b"\0\xffpeer-1\xfe\r\n\0";
+/// The version of the protocol. Increase it when the other side would misunderstand a change.
+pub const PROTOCOL: u32 = 1;
+/// The default maximum frame size, in bytes. The `frame_limit` option overrides it.
+pub const FRAME_LIMIT: usize = 64 << 20;
+
+#[cfg(test)]
+mod tests;

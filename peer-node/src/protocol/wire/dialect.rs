@@ -1,0 +1,27 @@
+//! Translates a foreign wire format (a dialect) at the point where bytes enter and leave this process. The only dialect
+//! is Erlang's.
+
+use std::fmt::Debug;
+
+use super::item::{Item, TooLong};
+
+/// Translates what this process receives into the frames of this crate.
+pub trait Decode: Debug + Send + Sync {
+    /// Whether there is console text among the messages.
+    fn has_text(&self) -> bool;
+
+    /// Whether the decoder holds no part of an item.
+    fn is_empty(&self) -> bool;
+
+    /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it is complete.
+    fn next<'a>(&'a mut self, bytes: &'a [u8], limit: usize) -> Result<(usize, Option<Item<'a>>), TooLong>;
+}
+
+/// Translates the frames that this process sends.
+pub trait Encode: Debug + Send + Sync {
+    /// Translates whole frames.
+    fn encode(&self, frames: &[u8]) -> Vec<u8>;
+
+    /// Whether the other end stops reading the socket while its own write blocks.
+    fn is_half_duplex(&self) -> bool;
+}

@@ -1,0 +1,212 @@
+//! The messages, in both directions: the whole contract between an origin and a node.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use peer_base::util::buffers;
+use serde::{Deserialize, Serialize};
+
+use super::frame;
+use crate::api::barrier::{Members, Verdict};
+use crate::api::codec::{self, Encoding};
+use crate::api::mailbox::Target;
+use crate::diag::panic::RemotePanic;
+
+/// The boot specification: what a peer needs to know before anything else.
+#[derive(Clone, Serialize, Deserialize, PartialEq, Eq)]
+pub struct BootSpec {
+    pub protocol: u32,
+    pub name: String,
+    /// The host part of the peer's name, if the origin sets it.
+    pub host: Option<String>,
+    pub longnames: bool,
+    pub origin: String,
+    /// With this token, the peer proves that it is the process that the origin started.
+    pub token: [u8; 32],
+    pub connect: Connect,
+    pub build: u128,
+    pub frame_limit: u32,
+    /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays the console.
+    pub terminal: Option<u32>,
+    pub input: bool,
+    /// Whether the node notifies the origin of a crash, so that the origin can inspect the node before it exits.
+    pub is_watched: bool,
+    /// Whether the console shows the steps of the boot.
+    pub debug: bool,
+    /// The path of the node's directory, inside the directory of its scope. The node creates the directory when it
+    /// first needs it.
+    pub directory: Option<OsString>,
+}
+
+// Omits the token and the cookie, so that they never appear in a log.
+impl fmt::Debug for BootSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BootSpec").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// How the node reaches its origin.
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub enum Connect {
+    /// Over standard input and output.
+    StandardIo,
+    /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become half-open.
+    Tcp { addresses: Vec<SocketAddr>, heartbeat: bool },
+    /// Over Erlang distribution, to the process whose encoded pid is `origin`.
+    Distribution { origin: Vec<u8>, cookie: String, epmd_port: u16 },
+}
+
+/// The function that a call or a cast names.
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub enum Function<'a> {
+    /// Identifies the function by its type name. Used between identical builds, with a postcard payload.
+    Typed(&'a str),
+    /// Identifies the function by module and name, with a MessagePack payload. `signature` is the signature that the
+    /// caller expects.
+    Named { module: &'a str, name: &'a str, signature: &'a str },
+}
+
+impl Function<'_> {
+    pub(crate) fn encoding(&self) -> Encoding {
+        match self {
+            Self::Typed(_) => Encoding::Postcard,
+            Self::Named { .. } => Encoding::MessagePack,
+        }
+    }
+}
+
+impl fmt::Display for Function<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Typed(name) => f.write_str(name),
+            Self::Named { module, name, .. } => write!(f, "{module}::{name}"),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub enum ToPeer<'a> {
+    /// The first message.
+    Boot(BootSpec),
+    /// Calls a function. The payload is the tuple of arguments.
+    Call {
+        seq: u64,
+        #[serde(borrow)]
+        function: Function<'a>,
+    },
+    /// A call without a reply.
+    Cast {
+        #[serde(borrow)]
+        function: Function<'a>,
+    },
+    /// Delivers a message to a mailbox. The payload is the encoded message.
+    Message { to: Target, type_name: &'a str, encoding: Encoding },
+    /// Tells the node to exit immediately.
+    Halt,
+    /// Tells the node to run its stop hooks and then exit.
+    Shutdown,
+    /// Carries data for the node's standard input in its payload.
+    Input,
+    /// Closes the node's standard input, so that reads from it return end of file.
+    EndOfInput,
+    /// Answered with `Pong`.
+    Ping,
+    /// The answer to the node's `Arrive` message with the same `id`: the verdict of the barrier.
+    Barrier { id: u64, verdict: Verdict },
+    /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the backtrace as text.
+    Backtrace { seq: u64, panic: u64 },
+    /// Asks where async functions are waiting. The reply's payload holds the name and source location of each function.
+    Places { seq: u64 },
+    /// Asks whether the program caught the last panic at this source location. The reply has a non-empty payload if it
+    /// did.
+    IsCaught { seq: u64, location: &'a str },
+    /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the node may exit.
+    Seen,
+    /// Asks for the stacks of all threads. The reply's payload holds the stacks.
+    Stacks { seq: u64 },
+    /// The answer to an I/O request from an Erlang node. The payload is two terms that identify the request, followed
+    /// by the reply.
+    IoReply,
+}
+
+/// Why a call has no result.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub enum Refusal {
+    Undef,
+    BadArg,
+    TooLarge,
+    Codec,
+    NotRun,
+    /// The function returned an error, which is sent as text.
+    Returned,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub enum ToOrigin<'a> {
+    /// The first message; the token proves that this is the peer.
+    Hello { protocol: u32, token: [u8; 32], build: u128, os_pid: u32, host: &'a str, home: u128 },
+    /// The node has started. `node` is its full name.
+    Started { node: &'a str },
+    /// The reply to a call. The payload is the result, in the same encoding as the arguments.
+    Reply { seq: u64 },
+    /// The function panicked. The backtrace stays in the node until the origin asks for it.
+    Panic { seq: u64, panic: RemotePanic },
+    /// The function was not run, or it produced no result that can be sent.
+    Refused { seq: u64, refusal: Refusal, text: &'a str },
+    /// Delivers a message to a mailbox. The payload is the encoded message.
+    Message { to: Target, type_name: &'a str, encoding: Encoding },
+    /// A line for the console that belongs to no call.
+    Note { text: &'a str },
+    /// The answer to `Ping`.
+    Pong,
+    /// The node is shutting down cleanly. This is its last message.
+    Bye,
+    /// A thread of the node arrives at a barrier. The node chooses the number `id`.
+    Arrive { id: u64, name: &'a str, members: Members, timeout: Duration },
+    /// Withdraws the barrier arrival with this `id`.
+    Withdraw { id: u64 },
+    /// An Erlang function raised an exception. The payload is the reason and the stack trace.
+    Raised { seq: u64, class: &'a str },
+    /// An I/O request from an Erlang node. The payload is two terms that identify the request, followed by the request
+    /// itself.
+    IoRequest,
+}
+
+/// The error for a frame that does not contain a valid message.
+#[derive(Debug, thiserror::Error)]
+#[error("an invalid message of {length} bytes ({problem})")]
+pub struct NoMessage {
+    length: usize,
+    problem: postcard::Error,
+}
+
+/// Decodes the content of a frame into its message and its payload.
+pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), NoMessage> {
+    postcard::take_from_bytes(bytes).map_err(|problem| NoMessage { length: bytes.len(), problem })
+}
+
+/// Appends a frame with `message` and `payload` to `out`. If the frame is longer than `limit`, returns its length as
+/// the error.
+pub fn append<M: Serialize>(out: &mut Vec<u8>, limit: usize, message: &M, payload: &[u8]) -> Result<(), usize> {
+    frame::append(out, limit, |out| {
+        header(message, out);
+        buffers::extend(out, payload);
+    })
+}
+
+/// Appends the header of `message`; the payload follows it.
+pub fn header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
+    // Cannot fail: encodes this crate's own types into memory.
+    codec::to_postcard(message, out).unwrap_or_else(|error| unreachable!("a header: {error}"));
+}
+
+/// Encodes a message without a payload as a frame. The message must be smaller than any frame limit.
+pub fn small<M: Serialize>(message: &M) -> Vec<u8> {
+    let mut out = Vec::new();
+    match append(&mut out, u32::MAX as usize, message, &[]) {
+        Ok(()) => out,
+        Err(length) => unreachable!("a small message of {length} bytes"),
+    }
+}

@@ -1,0 +1,37 @@
+//! Runs a test body so that another thread can ask where the body waits.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use peer_node::node::awaits::poll_again;
+use tokio::sync::Notify;
+
+/// Runs a future. Each time `look` is notified, calls `say` with the source location at which the future waits.
+pub(crate) async fn observed<T>(
+    mut future: Pin<Box<dyn Future<Output = T>>>,
+    look: &Notify,
+    say: impl Fn(Option<String>),
+) -> T {
+    loop {
+        tokio::select! {
+            result = poll_fn(|cx| __rust_begin_short_backtrace(|| future.as_mut().poll(cx))) => return result,
+            () = look.notified() => {}
+        }
+        let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
+        let (polled, clones) = poll_fn(again).await;
+        say(clones.path());
+        if let Poll::Ready(result) = polled {
+            return result;
+        }
+    }
+}
+
+/// Calls `act`. The standard library cuts off printed backtraces at a function with this name.
+#[inline(never)]
+fn __rust_begin_short_backtrace<T>(act: impl FnOnce() -> T) -> T {
+    let result = act();
+    // Prevents a tail call, which would remove the frame.
+    std::hint::black_box(());
+    result
+}

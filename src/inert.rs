@@ -1,0 +1,24 @@
+//! The items that a server can use on Windows. They are the stubs of `peer-node`, at the paths that `peer` has on Unix.
+
+pub use peer_node::{Address, Error, Failure, Mailbox, Result, mailbox, remote};
+
+/// Functions for a program that can run as a node on other platforms.
+pub mod node {
+    pub use peer_node::{
+        Node, Origin, addr, args, enter, enter_booting, halt, ip, is_node, name, on_stop, origin, stopping,
+    };
+}
+
+/// What a server needs: `use peer::prelude::*`.
+pub mod prelude {
+    pub use std::time::Duration;
+
+    pub use super::{mailbox, remote};
+}
+
+#[cfg(feature = "test")]
+compile_error!(
+    "tests with `peer` need Linux or macOS. In Cargo.toml, move the dev-dependency `peer` below the line\n\n    \
+     [target.'cfg(unix)'.dev-dependencies]\n\nand begin each test file that uses it with `#![cfg(unix)]`. \
+     A server depends on `peer-node`, which compiles here."
+);
