@@ -12,7 +12,7 @@ fn rows() -> MutexGuard<'static, BTreeMap<String, String>> {
 }
 
 /// The number of rows.
-#[peer::remote]
+#[peer_node::remote]
 pub fn count() -> usize {
     rows().len()
 }

@@ -24,7 +24,7 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> io::Result<()> {
-    let node = peer::node::enter_booting(); // does nothing unless a test started this process
+    let node = peer_node::enter_booting(); // does nothing unless a test started this process
     let arguments = Arguments::parse(); // clap sees the server's own arguments only
     kv::load(&arguments.file)?;
     let listener = TcpListener::bind(("127.0.0.1", arguments.port)).await?;
