@@ -96,13 +96,13 @@ pub struct Party {
     pub node: NodeId,
     pub is_thread: bool,
     pub trace: Trace,
-    pub state: State,
+    pub state: Activity,
     /// How the previous party in the chain depends on this party.
     pub link: Option<Link>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
+pub enum Activity {
     Spins,
     BlocksRuntime,
     /// The party made no observed progress. The kind is `None` if it waits for several things, or for something
@@ -174,7 +174,7 @@ impl Party {
     }
 }
 
-impl State {
+impl Activity {
     /// Describes the state as a verb phrase that completes "a task that ...".
     pub fn words(self) -> &'static str {
         match self {

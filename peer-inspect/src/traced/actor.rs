@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) use crate::hang::WaitKind;
-use crate::hang::{Link, Party, State};
+use crate::hang::{Activity, Link, Party};
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
@@ -120,12 +120,12 @@ impl Actor {
         matches!(self.progress, Progress::None | Progress::BlocksRuntime)
     }
 
-    pub(super) fn state(&self) -> State {
+    pub(super) fn state(&self) -> Activity {
         match self.progress {
-            Progress::Spins => State::Spins,
-            Progress::BlocksRuntime => State::BlocksRuntime,
-            Progress::Moves => State::Moves,
-            Progress::None => State::Waits(self.wait().map(|wait| wait.kind)),
+            Progress::Spins => Activity::Spins,
+            Progress::BlocksRuntime => Activity::BlocksRuntime,
+            Progress::Moves => Activity::Moves,
+            Progress::None => Activity::Waits(self.wait().map(|wait| wait.kind)),
         }
     }
 

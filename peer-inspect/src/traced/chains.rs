@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
-use crate::hang::{Chain, Cycle, End, Link, Party, State};
+use crate::hang::{Activity, Chain, Cycle, End, Link, Party};
 
 /// The maximum number of actors in a chain, and in an unordered list of actors.
 const LONGEST: usize = 12;
@@ -144,7 +144,9 @@ impl<'a> Chains<'a> {
                 let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
                 if all.is_empty() { End::Unknown } else { End::AnyOf(all) }
             }
-            Link::Holds(WaitKind::Permit) if known.last().is_some_and(|it| it.state != State::Moves) => End::NoPermit,
+            Link::Holds(WaitKind::Permit) if known.last().is_some_and(|it| it.state != Activity::Moves) => {
+                End::NoPermit
+            }
             _ => End::Unknown,
         }
     }

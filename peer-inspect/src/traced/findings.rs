@@ -6,7 +6,7 @@ use super::actor::{Actor, Progress, WaitKind};
 use super::chains::{Chains, Followed};
 use super::graph::{Graph, Id, NodeState};
 use super::requests::Clients;
-use crate::hang::{Chain, Hang, Request, State};
+use crate::hang::{Activity, Chain, Hang, Request};
 use crate::view::Functions;
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ impl Findings {
                     || is_in_idle_pool(actor, holder, chains.graph.nodes[id.0].actors);
                 let state = match actor.is_contended() && !is_usual {
                     true => actor.state(),
-                    false => actor.leaves_messages().then_some(State::LeavesMessages)?,
+                    false => actor.leaves_messages().then_some(Activity::LeavesMessages)?,
                 };
                 chain.parties.first_mut()?.state = state;
                 self.hang.suspects.extend(cycle.is_none().then_some(chain));

@@ -8,7 +8,7 @@ use super::connections::{Seen, Tracked};
 use super::exchange::Status;
 use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
-use crate::hang::{Link, State};
+use crate::hang::{Activity, Link};
 
 /// A request younger than this is not reported, because it may simply still be in progress.
 const YOUNGEST: Duration = Duration::from_millis(150);
@@ -118,13 +118,13 @@ impl Clients<'_> {
                 if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
                     let followed = chains.behind_edge(edge);
                     // A server that only writes to a subscriber also looks busy, so require further evidence.
-                    let is_idle = |state| matches!(state, State::Waits(Some(kind)) if kind.is_idle());
+                    let is_idle = |state| matches!(state, Activity::Waits(Some(kind)) if kind.is_idle());
                     let is_handler = followed.actors.first().is_some_and(|id| graph.actor(*id).is_handler);
                     let owes = followed
                         .chain
                         .parties
                         .first()
-                        .is_some_and(|party| party.state != State::Moves && !is_idle(party.state));
+                        .is_some_and(|party| party.state != Activity::Moves && !is_idle(party.state));
                     if owes || is_handler || followed.actors.len() > 1 || socket.has_unread_data {
                         all.push(Unanswered { node, port: socket.endpoint.local.port(), waited: None, followed });
                     }

@@ -19,7 +19,7 @@ use super::requests::{self, Clients, Framing};
 use super::sample::Sample;
 use super::thread::Thread;
 use super::{listing, missing, module, unanswered, unwind};
-use crate::hang::{Hang, Missing, State};
+use crate::hang::{Activity, Hang, Missing};
 use crate::view::{Connection, Functions, NodeStacks};
 
 pub(super) struct Node {
@@ -151,7 +151,7 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
         let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());
         let is_held_up = hang.cycles.iter().any(|cycle| cycle.holds_up_request);
-        first.map(|party| if party.state == State::Moves { 1 } else { 2 }).sum::<usize>() + usize::from(is_held_up)
+        first.map(|party| if party.state == Activity::Moves { 1 } else { 2 }).sum::<usize>() + usize::from(is_held_up)
     };
     let hides = now.cycles.len() > earlier.cycles.len() || now.stalls.len() > earlier.stalls.len();
     !hides && shown(earlier) > shown(now)

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use peer_base::diag::node_id::NodeId;
-use peer_inspect::hang::{Chain, Cycle, End, Party, State, WayOut};
+use peer_inspect::hang::{Activity, Chain, Cycle, End, Party, WayOut};
 
 use super::evidence::{Evidence, Exit, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
@@ -93,7 +93,7 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
     // A stalled thread or task that waits for a deadlock or for another stall is only a consequence. Drop the former
     // kind, and sort the latter kind last.
-    let is_stall = |party: &Party| matches!(party.state, State::Spins | State::BlocksRuntime);
+    let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
     let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
     let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
     stalls.sort_by_key(|chain| chain.parties.iter().filter(|party| is_stall(party)).count());

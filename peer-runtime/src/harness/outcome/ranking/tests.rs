@@ -10,12 +10,12 @@ fn line(line: u32) -> Location {
     Location { file: "kv.rs".into(), line, column: None }
 }
 
-fn party(node: &str, at: u32, state: State) -> Party {
+fn party(node: &str, at: u32, state: Activity) -> Party {
     let trace = Trace { callee: None, frames: vec![UserFrame { function: String::new(), location: Some(line(at)) }] };
     Party { node: NodeId::named(node), is_thread: false, trace, state, link: None }
 }
 
-fn chain(node: &str, at: u32, state: State) -> Chain {
+fn chain(node: &str, at: u32, state: Activity) -> Chain {
     Chain { parties: vec![party(node, at, state)], end: End::Unknown }
 }
 
@@ -24,7 +24,7 @@ fn request(node: &str, chain: Chain) -> Request {
 }
 
 fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
-    let members = vec![party(node, at, State::Waits(Some(WaitKind::Lock)))];
+    let members = vec![party(node, at, Activity::Waits(Some(WaitKind::Lock)))];
     Cycle { members, waiters: Vec::new(), way_out, holds_up_request: false, age: None }
 }
 
@@ -51,7 +51,7 @@ fn time_out(hang: Hang) -> Evidence {
 }
 
 fn long_poll() -> Hang {
-    Hang { requests: vec![request("a", chain("a", 70, State::Waits(Some(WaitKind::Message))))], ..Hang::default() }
+    Hang { requests: vec![request("a", chain("a", 70, Activity::Waits(Some(WaitKind::Message))))], ..Hang::default() }
 }
 
 /// Returns the class of the cause, and the source line of its leading finding.
@@ -66,9 +66,9 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
     evidence.exits = vec![crash("b", 10), Exit { is_crash: false, ..crash("tool", 80) }];
     evidence.hang.stopped = vec![NodeId::named("c")];
     evidence.hang.cycles = vec![cycle("d", 30, None)];
-    evidence.hang.stalls = vec![chain("e", 60, State::Spins), chain("a", 40, State::BlocksRuntime)];
+    evidence.hang.stalls = vec![chain("e", 60, Activity::Spins), chain("a", 40, Activity::BlocksRuntime)];
     evidence.panics = vec![panic("f", 50, 60, Role::Original)];
-    evidence.hang.suspects = vec![chain("g", 90, State::Waits(Some(WaitKind::FullChannel)))];
+    evidence.hang.suspects = vec![chain("g", 90, Activity::Waits(Some(WaitKind::FullChannel)))];
     type Remove = fn(&mut Evidence);
     let rows: [((Class, u32), Remove); 9] = [
         ((Class::Proof, 10), |it| _ = it.exits.remove(0)),
@@ -91,7 +91,7 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
 #[test]
 fn a_proof_needs_no_time_out_and_a_path_does() {
     let of = |hang| head(&Evidence { hang, ..Evidence::default() });
-    assert_eq!(of(Hang { stalls: vec![chain("b", 1, State::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
+    assert_eq!(of(Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
     assert_eq!(of(Hang { cycles: vec![cycle("b", 2, None)], ..long_poll() }), Some((Class::Proof, 2)));
     assert_eq!(of(long_poll()), None);
     assert_eq!(rank(&Evidence { hang: long_poll(), ..Evidence::default() }).asides.len(), 1);

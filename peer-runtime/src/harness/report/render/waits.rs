@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::tenths;
-use peer_inspect::hang::{Chain, Cycle, End, Link, Party, State, WaitKind, WayOut};
+use peer_inspect::hang::{Activity, Chain, Cycle, End, Link, Party, WaitKind, WayOut};
 
 /// The maximum number of cycle members that are shown, and the maximum number of names in a list.
 const MEMBERS: usize = 12;
@@ -80,7 +80,7 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
         let next = &cycle.members[(at + 1) % cycle.members.len()];
         let does = match member.state {
             _ if next.node != member.node => format!("waits for {}", next.node),
-            State::BlocksRuntime => "waits and blocks its async runtime".to_owned(),
+            Activity::BlocksRuntime => "waits and blocks its async runtime".to_owned(),
             state => state.words().to_owned(),
         };
         add(&mut text, &format!("{} {does}", who(member)), member);
@@ -120,7 +120,7 @@ fn title(cycle: &Cycle) -> String {
     let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request { "may have" } else { "has" };
     match (others, cycle.members.len(), member.state) {
         ([_, ..], ..) => format!("{first} {what} a deadlock with {}: their {kinds} wait for each other", list(others)),
-        (_, 1, State::Waits(Some(WaitKind::Permit))) => {
+        (_, 1, Activity::Waits(Some(WaitKind::Permit))) => {
             format!("{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait for one more")
         }
         (_, 1, _) => format!("{first} {what} a deadlock: a {kind} waits for itself"),
