@@ -25,14 +25,14 @@ pub(super) struct Server {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct RegisteredNode {
     port: u16,
     /// The rest of the registration: node type, protocol, versions, name and extra data. Lookups return these bytes
     /// unchanged.
     rest: Vec<u8>,
 }
 
-type Names = Arc<Mutex<HashMap<Vec<u8>, Entry>>>;
+type Names = Arc<Mutex<HashMap<Vec<u8>, RegisteredNode>>>;
 
 static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 
@@ -104,13 +104,13 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
         Some((&REGISTER, registration)) => return register(stream, registration, names).await,
         Some((&FIND, name)) => {
             let answer =
-                names.lock().get(name).map(|entry| [&[FOUND, 0][..], &entry.port.to_be_bytes(), &entry.rest].concat());
+                names.lock().get(name).map(|node| [&[FOUND, 0][..], &node.port.to_be_bytes(), &node.rest].concat());
             socket::write_all(stream, &answer.unwrap_or_else(|| vec![FOUND, 1])).await
         }
         Some((&LIST, _)) => {
             let mut answer = u32::from(port).to_be_bytes().to_vec();
-            for (name, entry) in &*names.lock() {
-                answer.extend(format!("name {} at port {}\n", String::from_utf8_lossy(name), entry.port).bytes());
+            for (name, node) in &*names.lock() {
+                answer.extend(format!("name {} at port {}\n", String::from_utf8_lossy(name), node.port).bytes());
             }
             socket::write_all(stream, &answer).await
         }
@@ -120,14 +120,14 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
 
 /// Registers a node name, and keeps it registered until the client closes the connection.
 async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
-    let Some((name, entry)) = entry(registration) else { return Ok(()) };
+    let Some((name, node)) = parse_registration(registration) else { return Ok(()) };
     let creation = handshake::creation();
-    let is_long = entry.rest.get(2..4).is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
+    let is_long = node.rest.get(2..4).is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
     let is_free = {
         let mut names = names.lock();
         let is_free = !names.contains_key(&name);
         if is_free {
-            names.insert(name.clone(), entry);
+            names.insert(name.clone(), node);
         }
         is_free
     };
@@ -147,14 +147,14 @@ async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io:
     ended
 }
 
-fn entry(registration: &[u8]) -> Option<(Vec<u8>, Entry)> {
+fn parse_registration(registration: &[u8]) -> Option<(Vec<u8>, RegisteredNode)> {
     let (port, rest) = registration.split_first_chunk()?;
     let (length, name) = rest.get(6..)?.split_first_chunk()?;
     let name = name.get(..u16::from_be_bytes(*length).into())?;
     // Reject whitespace in names, because EPMD's name list has one line per name.
     let is_plain = !name.is_empty() && !name.iter().any(u8::is_ascii_whitespace);
-    let entry = Entry { port: u16::from_be_bytes(*port), rest: rest.to_vec() };
-    is_plain.then(|| (name.to_vec(), entry))
+    let node = RegisteredNode { port: u16::from_be_bytes(*port), rest: rest.to_vec() };
+    is_plain.then(|| (name.to_vec(), node))
 }
 
 #[cfg(test)]
@@ -186,9 +186,9 @@ mod tests {
     #[test]
     fn broken_registrations_are_refused() {
         let whole = [&[1, 2, epmd::HIDDEN, 0, 0, 6, 0, 6, 0, 1][..], b"a\0\0"].concat();
-        assert_eq!(entry(&whole).unwrap().0, b"a");
+        assert_eq!(parse_registration(&whole).unwrap().0, b"a");
         for cut in 0..11 {
-            assert!(entry(&whole[..cut]).is_none());
+            assert!(parse_registration(&whole[..cut]).is_none());
         }
     }
 }

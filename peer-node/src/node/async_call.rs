@@ -19,10 +19,10 @@ pub(super) type Outcome = Result<CallResult, RemotePanic>;
 /// A call to an async function that is in progress.
 pub(super) struct AsyncCall {
     name: String,
-    state: Mutex<State>,
+    state: Mutex<AsyncCallState>,
 }
 
-struct State {
+struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
     future: Option<Future>,
     /// Holds the outcome if the future finished while another thread polled it to find where it waits.
@@ -42,7 +42,7 @@ static RUNNING: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
 
 impl AsyncCall {
     pub(super) fn new(name: String, future: Future) -> Arc<Self> {
-        let state = State { future: Some(future), outcome: None, waker: None };
+        let state = AsyncCallState { future: Some(future), outcome: None, waker: None };
         let call = Arc::new(Self { name, state: Mutex::new(state) });
         let mut running = RUNNING.lock();
         if running.len() == running.capacity() {

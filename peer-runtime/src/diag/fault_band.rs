@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
-pub(crate) struct FaultBand(Arc<Shared>);
+pub(crate) struct FaultBand(Arc<BandRecord>);
 
 #[derive(Debug)]
-struct Shared {
+struct BandRecord {
     text: String,
     nodes: Vec<String>,
     begun: Instant,
@@ -29,7 +29,7 @@ pub(crate) struct BandSpan {
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub(crate) fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
-        Self(Arc::new(Shared { text: text.into(), nodes, begun: Instant::now(), ended: OnceLock::new() }))
+        Self(Arc::new(BandRecord { text: text.into(), nodes, begun: Instant::now(), ended: OnceLock::new() }))
     }
 
     /// Ends the fault. Only the first call counts.
@@ -39,7 +39,7 @@ impl FaultBand {
 
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let Shared { text, nodes, begun, ended } = &*self.0;
+        let BandRecord { text, nodes, begun, ended } = &*self.0;
         let (begun, ended) = (since.max(*begun), ended.get().copied());
         let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
         Some(BandSpan { text: text.clone(), nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })

@@ -35,9 +35,9 @@ const ERROR_BYTES: usize = 300;
 ///     client.write(&key, value, put(node, &key, value)).await;
 /// }
 /// ```
-pub struct Client<C: Checker>(Arc<Shared<C>>);
+pub struct Client<C: Checker>(Arc<ClientState<C>>);
 
-struct Shared<C: Checker> {
+struct ClientState<C: Checker> {
     log: SharedLog<C>,
     /// The number of the history, unique in this process. It is part of each generated key.
     history: usize,
@@ -51,7 +51,7 @@ impl<C: Checker> Client<C> {
     pub(super) fn new(log: SharedLog<C>, history: usize, rank: usize, timeout: Duration) -> Self {
         let seed = (log.lock().operations.len() as u64) << 32 ^ rank as u64;
         let random = Mutex::new(Xoshiro256PlusPlus::seed_from_u64(seed));
-        Self(Arc::new(Shared { log, history, rank, timeout, random, had_error: AtomicBool::new(false) }))
+        Self(Arc::new(ClientState { log, history, rank, timeout, random, had_error: AtomicBool::new(false) }))
     }
 
     /// Returns the number of this client, from 0.

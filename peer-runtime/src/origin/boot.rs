@@ -44,7 +44,7 @@ use crate::diag::caveat::{Caveat, Doubt};
 use crate::net;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
-use crate::process::host::{self, HostConnection, Stay};
+use crate::process::host::{self, HostConnection, HostLease};
 use crate::process::launch;
 use crate::protocol::link::tcp::Listener;
 use crate::protocol::wire::first_edition;
@@ -90,10 +90,10 @@ impl Drop for Unfinished {
             let current = peer.current();
             // The request fails if the peer has already exited.
             let _ = current.life.request_stop(Request::Abandon(Reason::Stopped));
-            if let Some(stay) = current.identity.stay() {
+            if let Some(lease) = current.identity.host_lease() {
                 io_thread::spawn(async move {
                     current.life.wait_gone().await;
-                    stay.leave().await;
+                    lease.leave().await;
                 });
             }
         }
@@ -147,8 +147,8 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) 
 
 /// Releases the host that was created for a peer that failed to start.
 async fn leave_host(launch_spec: &LaunchSpec) {
-    if let Some(stay) = Stay::of(&launch_spec.options) {
-        stay.leave().await;
+    if let Some(lease) = HostLease::of(&launch_spec.options) {
+        lease.leave().await;
     }
 }
 

@@ -10,7 +10,7 @@ use super::address;
 use super::incarnation::Incarnation;
 use crate::api::options::EnvValue;
 use crate::diag::state::PeerState;
-use crate::process::host::Stay;
+use crate::process::host::HostLease;
 use crate::util::cargo;
 
 pub(crate) struct Footprint {
@@ -18,7 +18,7 @@ pub(crate) struct Footprint {
     /// The process id, or `None` if the peer runs on another host.
     pub(crate) pid: Option<u32>,
     /// The peer's host and its directory on that host, if the option `on` is set.
-    pub(crate) far: Option<(Stay, PathBuf)>,
+    pub(crate) far: Option<(HostLease, PathBuf)>,
     pub(crate) state: PeerState,
     /// The time at which the peer was in `state`.
     pub(crate) at: Instant,
@@ -56,7 +56,7 @@ impl Footprint {
                 .filter(|path| path.is_file())
                 .any(is_built),
             shares_output: !peer.identity.options.relays_console(),
-            far: peer.identity.stay().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
+            far: peer.identity.host_lease().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
             state,
             at,
             since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,

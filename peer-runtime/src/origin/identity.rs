@@ -11,7 +11,7 @@ use peer_base::util::timeouts::HALT;
 
 use super::kind::PeerKind;
 use crate::api::options::{Shutdown, StartOptions};
-use crate::process::host::Stay;
+use crate::process::host::HostLease;
 
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
@@ -51,9 +51,9 @@ impl Identity {
         self.os_pid.load(Ordering::Relaxed)
     }
 
-    /// Returns the peer's `Stay` on its host, if the options name a host.
-    pub(crate) fn stay(&self) -> Option<Stay> {
-        Stay::of(&self.options)
+    /// Returns the peer's `HostLease` on its host, if the options name a host.
+    pub(crate) fn host_lease(&self) -> Option<HostLease> {
+        HostLease::of(&self.options)
     }
 
     /// How long a stop may take before the process is killed.

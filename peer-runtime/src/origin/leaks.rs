@@ -46,8 +46,8 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.
 pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
-    if let Some(stay) = peer.identity.stay()
-        && let Err(failure) = stay.try_leave().await
+    if let Some(lease) = peer.identity.host_lease()
+        && let Err(failure) = lease.try_leave().await
     {
         report(&peer, failure);
     }

@@ -8,6 +8,6 @@ mod none;
 mod relayed;
 
 #[cfg(not(hosts))]
-pub(crate) use none::{HostConnection, Stay, connect, leave_all, serve_if_asked, spawn_beside};
+pub(crate) use none::{HostConnection, HostLease, connect, leave_all, serve_if_asked, spawn_beside};
 #[cfg(hosts)]
-pub(crate) use relayed::{HostConnection, Stay, connect, leave_all, serve_if_asked, spawn_beside};
+pub(crate) use relayed::{HostConnection, HostLease, connect, leave_all, serve_if_asked, spawn_beside};

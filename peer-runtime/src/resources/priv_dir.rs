@@ -24,12 +24,12 @@ pub(crate) struct PrivDir {
     /// Set only in a node: the path that the origin chose for this directory, inside the directory of the scope that
     /// owns the node.
     given: OnceLock<PathBuf>,
-    state: Mutex<State>,
+    state: Mutex<PrivDirState>,
     keep: AtomicBool,
 }
 
 #[derive(Debug)]
-enum State {
+enum PrivDirState {
     Unnamed,
     /// The path has been chosen and passed to peers. A peer may already have created the directory.
     Planned(PathBuf),
@@ -44,7 +44,7 @@ impl PrivDir {
         Self {
             owner: owner.map(str::to_owned),
             given: OnceLock::new(),
-            state: Mutex::new(State::Unnamed),
+            state: Mutex::new(PrivDirState::Unnamed),
             keep: AtomicBool::new(false),
         }
     }
@@ -58,24 +58,24 @@ impl PrivDir {
     /// Returns the path of the directory without creating it. Returns `None` after the scope has ended.
     pub(crate) fn plan(&self) -> Option<PathBuf> {
         let mut state = self.state.lock();
-        if matches!(*state, State::Unnamed) {
+        if matches!(*state, PrivDirState::Unnamed) {
             if let Some(given) = self.given.get() {
                 return Some(given.clone());
             }
-            *state = State::Planned(priv_dir_name::fresh(self.owner.as_deref()));
+            *state = PrivDirState::Planned(priv_dir_name::fresh(self.owner.as_deref()));
         }
         match &*state {
-            State::Planned(path) | State::Made(path) | State::Given(path) => Some(path.clone()),
-            State::Unnamed | State::Ended => None,
+            PrivDirState::Planned(path) | PrivDirState::Made(path) | PrivDirState::Given(path) => Some(path.clone()),
+            PrivDirState::Unnamed | PrivDirState::Ended => None,
         }
     }
 
     /// Returns the path of the directory, if the directory exists and this scope is responsible for removing it.
     pub(crate) fn made(&self) -> Option<PathBuf> {
         match &*self.state.lock() {
-            State::Made(path) => Some(path.clone()),
-            State::Planned(path) if is_secure(path) => Some(path.clone()),
-            State::Unnamed | State::Planned(_) | State::Given(_) | State::Ended => None,
+            PrivDirState::Made(path) => Some(path.clone()),
+            PrivDirState::Planned(path) if is_secure(path) => Some(path.clone()),
+            PrivDirState::Unnamed | PrivDirState::Planned(_) | PrivDirState::Given(_) | PrivDirState::Ended => None,
         }
     }
 
@@ -83,17 +83,17 @@ impl PrivDir {
         let mut state = self.state.lock();
         // Creating the origin's directory fails if the node runs on another machine or as another user. The node then
         // creates its own directory.
-        if let (State::Unnamed, Some(given)) = (&*state, self.given.get())
+        if let (PrivDirState::Unnamed, Some(given)) = (&*state, self.given.get())
             && make_both(given).is_ok()
         {
-            *state = State::Given(given.clone());
+            *state = PrivDirState::Given(given.clone());
         }
         loop {
             let (path, planned) = match &*state {
-                State::Made(path) | State::Given(path) => return Ok(path.clone()),
-                State::Ended => return Err(ended()),
-                State::Planned(path) => (path.clone(), true),
-                State::Unnamed => (priv_dir_name::fresh(self.owner.as_deref()), false),
+                PrivDirState::Made(path) | PrivDirState::Given(path) => return Ok(path.clone()),
+                PrivDirState::Ended => return Err(ended()),
+                PrivDirState::Planned(path) => (path.clone(), true),
+                PrivDirState::Unnamed => (priv_dir_name::fresh(self.owner.as_deref()), false),
             };
             match secure_dir::create(&path) {
                 Ok(()) => {}
@@ -101,12 +101,12 @@ impl PrivDir {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && planned && is_secure(&path) => {}
                 // A process with the same pid in another container has created this directory, so choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                    *state = State::Unnamed;
+                    *state = PrivDirState::Unnamed;
                     continue;
                 }
                 Err(error) => return Err(not_made(&path, &error)),
             }
-            *state = State::Made(path.clone());
+            *state = PrivDirState::Made(path.clone());
             return Ok(path);
         }
     }
@@ -133,10 +133,12 @@ impl PrivDir {
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
-        let path = match std::mem::replace(&mut *self.state.lock(), State::Ended) {
-            State::Made(path) => path,
-            State::Planned(path) if is_secure(&path) => path,
-            State::Unnamed | State::Planned(_) | State::Given(_) | State::Ended => return Ok(None),
+        let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
+            PrivDirState::Made(path) => path,
+            PrivDirState::Planned(path) if is_secure(&path) => path,
+            PrivDirState::Unnamed | PrivDirState::Planned(_) | PrivDirState::Given(_) | PrivDirState::Ended => {
+                return Ok(None);
+            }
         };
         if keep || self.is_kept() {
             return Ok(Some(path));

@@ -67,7 +67,7 @@ impl fmt::Display for Line {
 
 pub(crate) struct Console {
     since: Instant,
-    state: Mutex<State>,
+    state: Mutex<ConsoleState>,
     sink: Sink,
     longest: usize,
 }
@@ -81,7 +81,7 @@ enum Sink {
     Log,
 }
 
-struct State {
+struct ConsoleState {
     /// The unfinished last line of each node.
     partial: HashMap<String, Vec<u8>>,
     /// The label of each node that has one.
@@ -103,7 +103,7 @@ impl Console {
     /// bytes in its log.
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
         let (partial, labels, panics) = Default::default();
-        let state = State { partial, labels, panics, log: BoundedLog::new(kept) };
+        let state = ConsoleState { partial, labels, panics, log: BoundedLog::new(kept) };
         Self { since: Instant::now(), state: Mutex::new(state), sink: Sink::Log, longest }
     }
 
@@ -216,7 +216,7 @@ impl Console {
         self.state.lock().partial.values().map(Vec::capacity).sum()
     }
 
-    fn show(&self, state: &mut State, node: &str, kind: LineKind, line: &[u8]) {
+    fn show(&self, state: &mut ConsoleState, node: &str, kind: LineKind, line: &[u8]) {
         state.panics.line(node, line);
         match &self.sink {
             Sink::Stderr => {

@@ -32,7 +32,7 @@ use crate::diag::labels::Labels;
 use crate::diag::leak::Leak;
 use crate::net::ScopeNetwork;
 use crate::origin::{self, Peer, ScopedNames, Snapshot, Start};
-use crate::process::host::Stay;
+use crate::process::host::HostLease;
 use crate::resources::Resources;
 use crate::util::bounded_log::BoundedLog;
 
@@ -69,9 +69,9 @@ pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 /// # Ok(()) }
 /// ```
 #[derive(Clone)]
-pub struct Scope(pub(super) Arc<Shared>);
+pub struct Scope(pub(super) Arc<ScopeState>);
 
-pub(super) struct Shared {
+pub(super) struct ScopeState {
     name: String,
     pub(super) peers: Arc<Peers>,
     pub(super) names: ScopedNames,
@@ -122,7 +122,7 @@ impl Scope {
     ) -> Self {
         let peers = Arc::<Peers>::default();
         let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        Self(Arc::new(Shared {
+        Self(Arc::new(ScopeState {
             name,
             peers,
             names: ScopedNames::default(),
@@ -299,19 +299,19 @@ impl Scope {
 
     /// Returns whether the scope may have files on other hosts.
     pub(crate) fn has_other_hosts(&self) -> bool {
-        !self.0.peers.stays().is_empty()
+        !self.0.peers.host_leases().is_empty()
     }
 
     /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
     pub(crate) fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
-        let stays = self.0.peers.stays();
+        let leases = self.0.peers.host_leases();
         // If no peer ran on another host, `plan` would only choose a directory name that is never used.
-        let here = if stays.is_empty() { None } else { own.plan() };
-        let keeps = (!passed || own.is_kept()) && stays.iter().any(Stay::has_own_dir);
+        let here = if leases.is_empty() { None } else { own.plan() };
+        let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> =
-            here.iter().flat_map(|here| stays.iter().filter_map(|stay| stay.clear(here, keeps))).collect();
+            here.iter().flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps))).collect();
         Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
     }
 
@@ -459,7 +459,7 @@ async fn all_gone(peers: &[Peer]) {
 /// Concurrently removes the hosts that were created for these peers. Do not pass running peers, which still need their
 /// hosts.
 async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
-    let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.stay().is_some());
+    let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.host_lease().is_some());
     let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(origin::remove_host(peer))).collect();
     for left in leaving {
         let _ = left.await; // If the task panicked, there is nothing left to wait for.

@@ -17,10 +17,10 @@ const PANICS: usize = 256;
 const UNLINKED: usize = 64;
 
 #[derive(Default)]
-pub(crate) struct Incidents(Mutex<State>);
+pub(crate) struct Incidents(Mutex<IncidentLog>);
 
 #[derive(Default)]
-struct State {
+struct IncidentLog {
     /// The unexpected exits that no report has covered yet.
     exits: Vec<Arc<UnexpectedExit>>,
     /// The crashes of unlinked peers. These crashes do not fail a test.
@@ -34,7 +34,7 @@ struct State {
     received_panics: Vec<(String, String)>,
 }
 
-impl State {
+impl IncidentLog {
     fn is_late(&self, node: &str, at: Instant) -> bool {
         self.late.as_ref().is_some_and(|(since, ending)| at > *since && !ending.iter().any(|name| **name == *node))
     }

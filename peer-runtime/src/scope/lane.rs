@@ -21,7 +21,7 @@ const SERIES: usize = 500;
 const LONGEST_RESULT: usize = 1 << 10;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Entry {
+pub(crate) enum LaneEntry {
     Line {
         at: Instant,
         text: String,
@@ -112,13 +112,13 @@ impl Lane {
     }
 
     /// The lines, oldest first, and then the attempts.
-    pub(crate) fn entries(&self) -> Vec<Entry> {
+    pub(crate) fn entries(&self) -> Vec<LaneEntry> {
         let output = self.output.lock();
         let oldest = output.lines.iter().next().filter(|_| output.lines.dropped() > 0);
-        let dropped = oldest.map(|(at, _)| Entry::Dropped { at: *at, lines: output.lines.dropped() });
+        let dropped = oldest.map(|(at, _)| LaneEntry::Dropped { at: *at, lines: output.lines.dropped() });
         let partial = output.partial.iter().map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
-        let lines = output.lines.iter().cloned().chain(partial).map(|(at, text)| Entry::Line { at, text });
-        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(Entry::Attempts)).collect()
+        let lines = output.lines.iter().cloned().chain(partial).map(|(at, text)| LaneEntry::Line { at, text });
+        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(LaneEntry::Attempts)).collect()
     }
 }
 
@@ -128,9 +128,9 @@ mod tests {
 
     fn shown(lane: &Lane) -> Vec<String> {
         let show = |entry| match entry {
-            Entry::Line { text, .. } => text,
-            Entry::Dropped { .. } => "dropped".to_owned(),
-            Entry::Attempts(Attempts { call, first, last, .. }) => format!("{call}: {first}-{last}"),
+            LaneEntry::Line { text, .. } => text,
+            LaneEntry::Dropped { .. } => "dropped".to_owned(),
+            LaneEntry::Attempts(Attempts { call, first, last, .. }) => format!("{call}: {first}-{last}"),
         };
         lane.entries().into_iter().map(show).collect()
     }

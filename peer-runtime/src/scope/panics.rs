@@ -32,10 +32,10 @@ pub(crate) struct Panicked {
 /// Holds the panics of a scope until they are reported.
 pub(crate) struct Panics {
     since: Instant,
-    state: Mutex<State>,
+    state: Mutex<PanicLog>,
 }
 
-struct State {
+struct PanicLog {
     count: usize,
     kept: BoundedLog<Panicked>,
     /// Set when the report is written. Later panics are printed.
@@ -45,7 +45,7 @@ struct State {
 
 impl Panics {
     pub(super) fn new() -> Self {
-        let state = State { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None };
+        let state = PanicLog { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None };
         Self { since: Instant::now(), state: Mutex::new(state) }
     }
 

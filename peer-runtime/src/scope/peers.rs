@@ -8,27 +8,27 @@ use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
 use crate::origin::{Incarnation, Peer, Snapshot};
-use crate::process::host::Stay;
+use crate::process::host::HostLease;
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
 
 pub(super) struct Peers {
-    entries: Mutex<Vec<Entry>>,
+    entries: Mutex<Vec<PeerEntry>>,
     /// How many starts and restarts are in progress.
     starting: watch::Sender<usize>,
     has_ended: watch::Sender<bool>,
 }
 
 /// A peer that was started.
-struct Entry {
+struct PeerEntry {
     peer: Peer,
     is_linked: bool,
     /// Whether the peer keeps running after the scope ends.
     survives: bool,
 }
 
-impl Entry {
+impl PeerEntry {
     /// Whether code outside the scope has a handle to the peer.
     fn is_held(&self) -> bool {
         self.peer.weak().strong_count() > 1
@@ -90,16 +90,16 @@ impl Peers {
         if known.is_some() {
             return Ok(());
         }
-        let down = |entry: &Entry| entry.peer.current().life.is_down();
+        let down = |entry: &PeerEntry| entry.peer.current().life.is_down();
         if entries.iter().filter(|entry| down(entry)).count() > REMEMBERED
             && let Some(oldest) = entries.iter().position(down)
         {
             let forgotten = entries.remove(oldest).peer;
-            if let Some(stay) = forgotten.current().identity.stay() {
-                io_thread::spawn(stay.leave());
+            if let Some(lease) = forgotten.current().identity.host_lease() {
+                io_thread::spawn(lease.leave());
             }
         }
-        entries.push(Entry { peer: peer.clone(), is_linked: linked, survives: !linked });
+        entries.push(PeerEntry { peer: peer.clone(), is_linked: linked, survives: !linked });
         Ok(())
     }
 
@@ -129,11 +129,11 @@ impl Peers {
 
     /// The peers that survive the scope.
     pub(super) fn survivors(&self) -> Vec<Process> {
-        self.entries.lock().iter().filter(|entry| entry.survives).map(Entry::process).collect()
+        self.entries.lock().iter().filter(|entry| entry.survives).map(PeerEntry::process).collect()
     }
 
     pub(super) fn processes(&self) -> Vec<Process> {
-        self.entries.lock().iter().map(Entry::process).collect()
+        self.entries.lock().iter().map(PeerEntry::process).collect()
     }
 
     /// Ends the scope by calling `close`. Returns the peers that end with the scope, and the peers that survive it.
@@ -162,9 +162,9 @@ impl Peers {
         self.entries.lock().iter().map(|entry| entry.peer.clone()).collect()
     }
 
-    /// Returns the `Stay` of each peer that was started on another host.
-    pub(super) fn stays(&self) -> Vec<Stay> {
-        self.entries.lock().iter().filter_map(|entry| entry.peer.current().identity.stay()).collect()
+    /// Returns the `HostLease` of each peer that was started on another host.
+    pub(super) fn host_leases(&self) -> Vec<HostLease> {
+        self.entries.lock().iter().filter_map(|entry| entry.peer.current().identity.host_lease()).collect()
     }
 
     /// The linked peers that are not down.

@@ -12,7 +12,7 @@ use std::borrow::Cow;
 
 use peer_base::util::truncate;
 
-use self::formats::{Entry, Level};
+use self::formats::{Level, LogEntry};
 use super::logged_panic::logged;
 
 /// The maximum number of bytes that are examined in each line.
@@ -20,7 +20,7 @@ const READ: usize = 4 << 10;
 
 /// Whether a line of output reports an error.
 pub(crate) fn is_error(line: &str) -> bool {
-    reports_error(&Entry::of(&plain(line)))
+    reports_error(&LogEntry::of(&plain(line)))
 }
 
 /// The message of a line that reports an error, without its colours, its time and its level.
@@ -29,7 +29,7 @@ pub(crate) fn is_error(line: &str) -> bool {
 /// its last line.
 pub(crate) fn error_message(line: &str) -> Option<String> {
     let line = plain(line);
-    let entry = Some(Entry::of(&line)).filter(reports_error)?;
+    let entry = Some(LogEntry::of(&line)).filter(reports_error)?;
     let has_own_message = !entry.message.starts_with(wording::TRACEBACK) && logged(&line, &[]).is_none();
     has_own_message.then(|| match (entry.message.trim(), entry.error) {
         ("", None) => line.trim().to_owned(),
@@ -45,7 +45,7 @@ pub(crate) fn pattern(message: &str) -> String {
     words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>().join(" ")
 }
 
-fn reports_error(entry: &Entry<'_>) -> bool {
+fn reports_error(entry: &LogEntry<'_>) -> bool {
     match entry.level {
         Some(Level::Error) => true,
         Some(Level::Warning) => std::iter::once(entry.message).chain(entry.error).any(wording::is_shortage),

@@ -115,10 +115,10 @@ impl Files {
     /// Downloads the directory of a node that runs on another host.
     fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
         let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
-        let (stay, directory) = node.far.as_ref().ok_or_else(|| missing("reached through a command prefix"))?;
+        let (lease, directory) = node.far.as_ref().ok_or_else(|| missing("reached through a command prefix"))?;
         let here = run::fresh(&run::create()?, ".fetched")?;
         self.fetched.push(here.clone());
-        let files = threads::block_on(io_thread::within(deadline, stay.fetch(directory))).flatten();
+        let files = threads::block_on(io_thread::within(deadline, lease.fetch(directory))).flatten();
         let mut found = Vec::new();
         for FetchedFile { path, size, content } in files.ok_or_else(|| missing("which did not send them in time"))? {
             let (source, path) = (directory.join(&path), PathBuf::from(path));

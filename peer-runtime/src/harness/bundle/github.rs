@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use peer_base::util::setting;
 
-use super::index::Entry;
+use super::index::IndexEntry;
 use super::run;
 
 /// The environment variable that names the Markdown file which GitHub shows on the job's page.
@@ -13,7 +13,7 @@ const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 /// GitHub drops the whole summary of a step if it exceeds 1 MiB.
 const LONGEST: u64 = 1_000_000;
 
-pub(crate) fn add(entry: &Entry<'_>) -> Result<(), String> {
+pub(crate) fn add(entry: &IndexEntry<'_>) -> Result<(), String> {
     let Some(path) = setting::text(SUMMARY) else { return Ok(()) };
     let attempt = if entry.attempt.is_empty() { String::new() } else { format!(" on {}", entry.attempt) };
     let what = match entry.verdict {

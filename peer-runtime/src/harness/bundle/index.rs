@@ -18,7 +18,7 @@ use crate::os::secure_dir;
 use crate::resources;
 
 /// The result of one attempt.
-pub(crate) struct Entry<'a> {
+pub(crate) struct IndexEntry<'a> {
     pub(crate) name: &'a str,
     /// The verdict, spelled as in JSON reports.
     pub(crate) verdict: &'static str,
@@ -32,7 +32,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) page: Option<&'a Path>,
 }
 
-pub(crate) fn add(entry: &Entry<'_>) -> io::Result<()> {
+pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
     let Some(run) = run::parent().map(|parent| parent.join(&*run::NAME)) else { return Ok(()) };
     let journal = journal();
     if !secure_dir::is_own(&run) {
@@ -81,7 +81,7 @@ fn journal() -> io::Result<Locked> {
     Ok(Locked(file))
 }
 
-fn row(Entry { name, verdict, attempt, is_retry, took, headline, page }: &Entry<'_>, run: &Path) -> String {
+fn row(IndexEntry { name, verdict, attempt, is_retry, took, headline, page }: &IndexEntry<'_>, run: &Path) -> String {
     let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
     // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
     let link = page.and_then(|page| page.strip_prefix(run).ok()).map(|page| format!(" href=\"{}\"", page.display()));

@@ -31,7 +31,7 @@ pub(crate) struct AttemptOutcome {
     pub(crate) peers: Peers,
     pub(crate) labels: Labels,
     /// The test's own timeline entries: the lines that it printed and the checks that it tried.
-    pub(crate) lane: Vec<lane::Entry>,
+    pub(crate) lane: Vec<lane::LaneEntry>,
     /// The value of `PEER_SEED` that reproduces the attempt's faults.
     pub(crate) seed: Option<u64>,
     /// The output of the peers and the panics of the test.

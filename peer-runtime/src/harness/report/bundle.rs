@@ -122,7 +122,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let headline = if fails { result.headline.clone() } else { skip_reason(&finished.verdict).unwrap_or_default() };
     let headline =
         if headline.len() > HEADLINE { format!("{} …", truncate::start(&headline, HEADLINE)) } else { headline };
-    let entry = index::Entry {
+    let entry = index::IndexEntry {
         name: &finished.name,
         verdict: if is_retry && finished.verdict.is_ok() { "flaky" } else { json::words(&finished.verdict).1 },
         attempt: attempts.collect::<Vec<_>>().join(", "),

@@ -17,17 +17,17 @@ pub(super) struct Progress {
     pub(super) tests: usize,
     pub(super) done: usize,
     failed: usize,
-    entries: Vec<Entry>,
+    entries: Vec<ProgressEntry>,
     drawn: Option<Instant>,
 }
 
-struct Entry {
+struct ProgressEntry {
     running: Arc<Running>,
     /// How many times this test or hook has been reported as still running.
     reported: u32,
 }
 
-impl Entry {
+impl ProgressEntry {
     fn due(&self) -> Option<Instant> {
         self.running.since.checked_add(timeouts::long(self.reported))
     }
@@ -41,7 +41,7 @@ impl Progress {
             Event::UnitStarted { running, .. } => {
                 // A retry replaces the entry of the previous attempt.
                 self.remove(&running.name);
-                self.entries.push(Entry { running: Arc::clone(running), reported: 0 });
+                self.entries.push(ProgressEntry { running: Arc::clone(running), reported: 0 });
             }
             Event::UnitFinished(finished) => {
                 self.remove(&finished.name);
@@ -59,7 +59,7 @@ impl Progress {
 
     /// The time until the next "still running" report or the next redraw is due.
     pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
-        let due = self.entries.iter().filter_map(Entry::due).min();
+        let due = self.entries.iter().filter_map(ProgressEntry::due).min();
         let due = due.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
         if bar.is_hidden() { due } else { due.min(REDRAW) }
     }
@@ -97,7 +97,7 @@ impl Progress {
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
         }
-        for Entry { running, .. } in &self.entries {
+        for ProgressEntry { running, .. } in &self.entries {
             text.push_str(&format!("  {} ({}s)", running.name, running.since.elapsed().as_secs()));
         }
         Palette::Plain.sanitize(&text).into_owned()

@@ -15,9 +15,9 @@ type Callback = Box<dyn Fn() + Send + Sync>;
 
 /// Records whether the run has been interrupted, and holds the callbacks that are called on an interrupt.
 #[derive(Clone, Default)]
-pub(crate) struct Cancel(Arc<Shared>);
+pub(crate) struct Cancel(Arc<CancelState>);
 
-struct Shared {
+struct CancelState {
     /// When the run was interrupted.
     at: watch::Sender<Option<Instant>>,
     /// The callbacks with their subscription ids. They are called in subscription order.
@@ -25,7 +25,7 @@ struct Shared {
     next: AtomicU64,
 }
 
-impl Default for Shared {
+impl Default for CancelState {
     fn default() -> Self {
         Self { at: watch::channel(None).0, callbacks: Mutex::default(), next: AtomicU64::new(0) }
     }
@@ -33,13 +33,13 @@ impl Default for Shared {
 
 /// A guard that unsubscribes its callback when it is dropped.
 pub(super) struct Subscription {
-    shared: Arc<Shared>,
+    state: Arc<CancelState>,
     id: u64,
 }
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.shared.callbacks.lock().retain(|(id, _)| *id != self.id);
+        self.state.callbacks.lock().retain(|(id, _)| *id != self.id);
     }
 }
 
@@ -80,6 +80,6 @@ impl Cancel {
         }
         callbacks.push((id, Box::new(callback)));
         drop(callbacks);
-        Subscription { shared: Arc::clone(&self.0), id }
+        Subscription { state: Arc::clone(&self.0), id }
     }
 }

@@ -15,9 +15,9 @@ use crate::resources::slots::{self, Wait};
 /// Grants the slots of a run, or of a group's reservation. Only one thread requests slots, so they are granted in the
 /// order of its requests.
 #[derive(Clone)]
-pub(super) struct Limiter(Arc<Shared>);
+pub(super) struct Limiter(Arc<LimiterState>);
 
-struct Shared {
+struct LimiterState {
     capacity: u32,
     used: Mutex<u32>,
     changed: Condvar,
@@ -52,13 +52,13 @@ impl Limiter {
 
     fn new(capacity: u32, cancel: &Cancel, reservation: Option<Permit>) -> Self {
         let (used, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
-        Self(Arc::new(Shared { capacity, used, changed, cancel, reservation }))
+        Self(Arc::new(LimiterState { capacity, used, changed, cancel, reservation }))
     }
 
     /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
     /// other runs hold the shared slots for a long time.
     pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Permit> {
-        let Shared { capacity, used, changed, cancel, reservation } = &*self.0;
+        let LimiterState { capacity, used, changed, cancel, reservation } = &*self.0;
         let slots = weight.clamp(1, *capacity);
         let mut used = used.lock();
         while !cancel.is_interrupted() && *used + slots > *capacity {
@@ -89,7 +89,7 @@ impl Limiter {
 impl Permit {
     /// Whether this permit holds all slots, so that nothing else can run.
     pub(super) fn is_everything(&self) -> bool {
-        let Shared { capacity, reservation, .. } = &*self.limiter.0;
+        let LimiterState { capacity, reservation, .. } = &*self.limiter.0;
         self.slots >= *capacity && reservation.as_ref().is_none_or(Self::is_everything)
     }
 }

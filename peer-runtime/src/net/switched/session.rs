@@ -24,13 +24,13 @@ pub(crate) struct Session {
     network: Arc<Network>,
     /// Whether this scope owns the network. If false, an enclosing group owns it.
     is_owner: bool,
-    state: Mutex<State>,
+    state: Mutex<SessionState>,
     /// The labels of this scope's nodes, keyed by host number.
     labels: Mutex<BTreeMap<u8, Arc<str>>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct SessionState {
     hosts: Hosts,
     /// The active faults, keyed by rule number.
     faults: BTreeMap<u64, (String, FaultBand)>,
@@ -95,7 +95,7 @@ impl Session {
     async fn change<T: Send + 'static>(
         self: &Arc<Self>,
         operation: &'static str,
-        change: impl FnOnce(&Network, &mut State) -> io::Result<T> + Send + 'static,
+        change: impl FnOnce(&Network, &mut SessionState) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Error> {
         let session = Arc::clone(self);
         let run = move || {
@@ -118,7 +118,7 @@ impl Session {
         (text, hosts): (String, Hosts),
         show: impl FnOnce(&FaultBand) + Send + 'static,
     ) -> Result<u64, Error> {
-        let inject = move |network: &Network, state: &mut State| {
+        let inject = move |network: &Network, state: &mut SessionState| {
             let number = network.ask(&Request::Inject(rule))?;
             let band = FaultBand::begin(&text, network.peers(&hosts));
             show(&band);
@@ -136,7 +136,7 @@ impl Session {
     /// Resets the connections that match `rule`. Returns how many were reset, and an already ended band for the
     /// timeline.
     pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
-        let reset = move |network: &Network, state: &mut State| {
+        let reset = move |network: &Network, state: &mut SessionState| {
             let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));
             let connections = network.ask(&Request::Reset(rule))?;
             band.end();
@@ -148,7 +148,7 @@ impl Session {
 
     pub(crate) async fn forward(self: &Arc<Self>, to: SocketAddr) -> Result<SocketAddr, Error> {
         let client = self.client();
-        let forward = move |_: &Network, state: &mut State| {
+        let forward = move |_: &Network, state: &mut SessionState| {
             let (address, task) = forward::start(client, to)?;
             state.forwards.push(task);
             Ok(address)
@@ -174,7 +174,7 @@ impl Session {
 
     /// Heals all faults, and refuses new ones.
     pub(super) async fn close(self: &Arc<Self>) {
-        let close = |network: &Network, state: &mut State| {
+        let close = |network: &Network, state: &mut SessionState| {
             state.is_closed = true;
             state.heal(network, None)
         };
@@ -192,7 +192,7 @@ impl Session {
     }
 }
 
-impl State {
+impl SessionState {
     fn heal(&mut self, network: &Network, only: Option<u64>) -> io::Result<()> {
         let numbers = only.map_or_else(|| self.faults.keys().copied().collect(), |number| vec![number]);
         for (number, frames) in network.ask::<Hits>(&Request::Heal(numbers))? {

@@ -24,7 +24,7 @@ const FIRST: RawFd = 3;
 pub(crate) type Problem = (Step, io::Error);
 
 /// The data that parent and child share. The child reads and writes it until it executes its program.
-struct Shared<'a> {
+struct CloneContext<'a> {
     plan: &'a SpawnPlan<'a>,
     args: Vec<*const c_char>,
     env: Vec<*const c_char>,
@@ -39,7 +39,7 @@ struct Shared<'a> {
 /// Spawns a process that the kernel kills when its parent ends.
 pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> {
     let pointers = |strings: &[CString]| strings.iter().map(|s| s.as_ptr()).chain([ptr::null()]).collect();
-    let mut shared = Shared {
+    let mut context = CloneContext {
         plan,
         args: pointers(plan.args),
         env: pointers(plan.env),
@@ -60,15 +60,15 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
             child,
             top.cast(),
             libc::CLONE_VM | libc::CLONE_VFORK | libc::SIGCHLD,
-            (&raw mut shared).cast::<c_void>(),
+            (&raw mut context).cast::<c_void>(),
         )
     };
     if pid < 0 {
         return Err((Step::Fork, io::Error::last_os_error()));
     }
-    // SAFETY: `shared` is alive, and the child no longer uses it. The read is volatile because the compiler does not
+    // SAFETY: `context` is alive, and the child no longer uses it. The read is volatile because the compiler does not
     // know about the child's writes.
-    match unsafe { ptr::read_volatile(&raw const shared.problem) } {
+    match unsafe { ptr::read_volatile(&raw const context.problem) } {
         None => Ok(pid.unsigned_abs()),
         Some((step, errno)) => {
             // SAFETY: `pid` is a child of this process that has exited, and nothing else waits for it.
@@ -78,25 +78,25 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
     }
 }
 
-extern "C" fn child(shared: *mut c_void) -> c_int {
-    // SAFETY: `spawn` passes a `Shared`, and waits until the child has executed or ended.
-    let shared = unsafe { &mut *shared.cast::<Shared<'_>>() };
-    shared.problem = prepare_and_execute(shared).err();
+extern "C" fn child(context: *mut c_void) -> c_int {
+    // SAFETY: `spawn` passes a `CloneContext`, and waits until the child has executed or ended.
+    let context = unsafe { &mut *context.cast::<CloneContext<'_>>() };
+    context.problem = prepare_and_execute(context).err();
     // SAFETY: `_exit` accepts any status, and runs none of the parent's exit handlers.
     unsafe { libc::_exit(127) }
 }
 
 /// Runs in the child: must not allocate, lock or unwind.
-fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
-    let plan = shared.plan;
+fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> {
+    let plan = context.plan;
     let is_in_directory =
-        shared.joining.as_ref().map_or(Ok(false), Joining::join).map_err(|errno| (Step::Network, errno))?;
+        context.joining.as_ref().map_or(Ok(false), Joining::join).map_err(|errno| (Step::Network, errno))?;
     // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps valid. Every result that
     // can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        if libc::getppid() != shared.parent {
+        if libc::getppid() != context.parent {
             // The parent ended before the `prctl`.
             libc::_exit(127);
         }
@@ -125,13 +125,13 @@ fn prepare_and_execute(shared: &Shared<'_>) -> Result<(), (Step, c_int)> {
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, ptr::null_mut());
-        if let Some(interception) = &shared.interception {
+        if let Some(interception) = &context.interception {
             interception.begin().map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
         }
-        close_all_but_standard(shared.highest);
+        close_all_but_standard(context.highest);
         let mut refused = libc::ENOENT;
         for program in plan.programs {
-            libc::execve(CStr::as_ptr(program), shared.args.as_ptr(), shared.env.as_ptr());
+            libc::execve(CStr::as_ptr(program), context.args.as_ptr(), context.env.as_ptr());
             match errno() {
                 libc::ENOENT | libc::ENOTDIR => {}
                 // A later directory in the search path may still contain an executable file of this name.

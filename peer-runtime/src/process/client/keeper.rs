@@ -67,7 +67,7 @@ pub(crate) fn interrupted() {
 type Answer = oneshot::Sender<io::Result<Arc<Process>>>;
 
 #[derive(Debug)]
-enum Entry {
+enum ProcessEntry {
     Requested(Answer),
     Running(Arc<Process>),
 }
@@ -78,7 +78,7 @@ pub(super) struct Keeper {
     /// The keeper's process, or `None` once it has been taken for reaping.
     process: Mutex<Option<Child>>,
     /// The requested and running processes, keyed by tag. `None` once the keeper is lost.
-    entries: Mutex<Option<HashMap<ProcessTag, Entry>>>,
+    entries: Mutex<Option<HashMap<ProcessTag, ProcessEntry>>>,
     lost: watch::Sender<bool>,
     /// The message in which the keeper says why it cannot work.
     unable: OnceLock<String>,
@@ -171,7 +171,7 @@ impl Keeper {
         let tag = spawn.tag;
         let outgoing = Outgoing::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
         match &mut *self.entries.lock() {
-            Some(entries) => entries.insert(tag, Entry::Requested(answer)),
+            Some(entries) => entries.insert(tag, ProcessEntry::Requested(answer)),
             None => return Err(self.lost_error()),
         };
         if let Err(error) = self.socket.send(outgoing) {
@@ -204,7 +204,7 @@ impl Keeper {
     fn failed(&self, why: String) {
         let why = self.unable.get_or_init(|| why);
         for entry in self.entries.lock().iter().flat_map(HashMap::values) {
-            if let Entry::Running(process) = entry
+            if let ProcessEntry::Running(process) = entry
                 && !process.has_ended()
             {
                 process.happened(ProcessEvent::KeeperFailed(why.clone()));
@@ -214,9 +214,12 @@ impl Keeper {
 
     fn spawned(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
         let process = Arc::new(Process::new(tag, pid, Arc::<KeeperSocket>::clone(&self.socket)));
-        let asked =
-            self.entries.lock().as_mut().and_then(|entries| entries.insert(tag, Entry::Running(Arc::clone(&process))));
-        if let Some(Entry::Requested(answer)) = asked
+        let asked = self
+            .entries
+            .lock()
+            .as_mut()
+            .and_then(|entries| entries.insert(tag, ProcessEntry::Running(Arc::clone(&process))));
+        if let Some(ProcessEntry::Requested(answer)) = asked
             && let Err(Ok(process)) = answer.send(Ok(process))
         {
             // The caller has given up.
@@ -225,7 +228,7 @@ impl Keeper {
     }
 
     fn refused(&self, tag: ProcessTag, why: io::Error) {
-        if let Some(Entry::Requested(answer)) = self.forget(tag) {
+        if let Some(ProcessEntry::Requested(answer)) = self.forget(tag) {
             // The caller may have given up.
             let _ = answer.send(Err(why));
         }
@@ -233,12 +236,12 @@ impl Keeper {
 
     fn running(&self, tag: ProcessTag) -> Option<Arc<Process>> {
         match self.entries.lock().as_ref()?.get(&tag)? {
-            Entry::Running(process) => Some(Arc::clone(process)),
-            Entry::Requested(_) => None,
+            ProcessEntry::Running(process) => Some(Arc::clone(process)),
+            ProcessEntry::Requested(_) => None,
         }
     }
 
-    fn forget(&self, tag: ProcessTag) -> Option<Entry> {
+    fn forget(&self, tag: ProcessTag) -> Option<ProcessEntry> {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
@@ -253,8 +256,8 @@ impl Keeper {
         let mut running = Vec::new();
         for entry in entries.into_values() {
             match entry {
-                Entry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // The caller may be gone.
-                Entry::Running(process) => running.push(process),
+                ProcessEntry::Requested(answer) => drop(answer.send(Err(self.lost_error()))), // The caller may be gone.
+                ProcessEntry::Running(process) => running.push(process),
             }
         }
         let unkept: Vec<u32> = running.iter().filter(|it| !it.has_ended()).map(|it| it.pid).collect();

@@ -42,9 +42,9 @@ impl HostConnection {
 
 /// The stand-in for a peer's use of another host. It has no values, because this build supports no other hosts.
 #[derive(Debug)]
-pub(crate) enum Stay {}
+pub(crate) enum HostLease {}
 
-impl Stay {
+impl HostLease {
     pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
         match *self {}
     }

@@ -16,5 +16,5 @@ mod trunk;
 mod upload;
 
 pub(crate) use connection::HostConnection;
-pub(crate) use registry::{Stay, connect, leave_all, spawn_beside};
+pub(crate) use registry::{HostLease, connect, leave_all, spawn_beside};
 pub(crate) use relay::serve_if_asked;

@@ -71,14 +71,14 @@ impl Level {
 
 /// The parsed parts of a log line, from which colour codes were already removed.
 #[derive(Debug)]
-pub(super) struct Entry<'a> {
+pub(super) struct LogEntry<'a> {
     pub(super) level: Option<Level>,
     pub(super) message: &'a str,
     /// The value of the error field in a structured log line.
     pub(super) error: Option<&'a str>,
 }
 
-impl<'a> Entry<'a> {
+impl<'a> LogEntry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
         if line.starts_with("{\"") || line.starts_with("{ \"") {
             let level = LEVEL_FIELDS.iter().find_map(|name| Level::of_value(field(line, name)?));

@@ -17,7 +17,7 @@ use crate::harness::report::render::nodes::{is_error, seconds};
 use crate::harness::report::render::result::Rendered;
 use crate::harness::report::render::short_names::local;
 use crate::origin::{ActivityKind, Footprint, Snapshot};
-use crate::scope::lane::{Attempts, Entry};
+use crate::scope::lane::{Attempts, LaneEntry};
 use crate::scope::{Line, LineKind};
 
 /// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
@@ -150,16 +150,16 @@ fn is_reported(at: &str, result: &Rendered<'_>, last: &AttemptOutcome) -> bool {
 }
 
 /// Returns the event for something that the test itself printed or tried.
-fn of_test<'a>(entry: &'a Entry, since: Instant, labels: &Labels) -> Event<'a> {
+fn of_test<'a>(entry: &'a LaneEntry, since: Instant, labels: &Labels) -> Event<'a> {
     let time = |at: &Instant| at.saturating_duration_since(since);
     match entry {
-        Entry::Line { at, text } => {
+        LaneEntry::Line { at, text } => {
             Event { is_error: log_lines::is_error(&sanitize::text(text)), ..Event::new(time(at), "output", text) }
         }
-        Entry::Dropped { at, lines } => {
+        LaneEntry::Dropped { at, lines } => {
             Event::new(time(at), "note", format!("[peer] the first {lines} lines of the test are left out"))
         }
-        Entry::Attempts(Attempts { location, first, last, begun, ended, failure, .. }) => {
+        LaneEntry::Attempts(Attempts { location, first, last, begun, ended, failure, .. }) => {
             let which = if first == last { format!("attempt {first}") } else { format!("attempts {first} to {last}") };
             let result =
                 failure.as_ref().map_or_else(|| "succeeded".to_owned(), |why| format!("failed: {}", labels.apply(why)));

@@ -40,8 +40,8 @@ const PASSED_ON: [&str; 2] = ["RUST_", "PEER_"];
 
 /// A process on the host that has been requested or is running.
 #[derive(Debug)]
-struct Entry {
-    state: State,
+struct HostProcessEntry {
+    state: HostProcessState,
     /// The tasks that write the process's output to local pipes.
     outputs: Vec<JoinHandle<()>>,
     /// Dropping this sender ends the task that forwards the process's input.
@@ -49,7 +49,7 @@ struct Entry {
 }
 
 #[derive(Debug)]
-enum State {
+enum HostProcessState {
     Requested(oneshot::Sender<io::Result<Arc<Process>>>),
     Running(Arc<Process>),
 }
@@ -68,7 +68,7 @@ pub(crate) struct HostConnection {
     fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
     next: AtomicU64,
     /// The processes on the host, keyed by number. `None` once the connection is lost.
-    entries: Mutex<Option<HashMap<u64, Entry>>>,
+    entries: Mutex<Option<HashMap<u64, HostProcessEntry>>>,
 }
 
 impl HostConnection {
@@ -125,8 +125,9 @@ impl HostConnection {
         };
         for entry in entries.into_values() {
             match entry.state {
-                State::Requested(answer) => drop(answer.send(Err(self.lost()))), // The caller may have given up.
-                State::Running(process) => {
+                // The caller may have given up.
+                HostProcessState::Requested(answer) => drop(answer.send(Err(self.lost()))),
+                HostProcessState::Running(process) => {
                     process.lost(Reason::HostLost(format!("{}: {why}", self.host)));
                     is_gone(process, entry.outputs, ProcessEvent::Gone { leaked: Vec::new() });
                 }
@@ -258,7 +259,8 @@ impl HostConnection {
                 outputs.push(self.trunk.fill(id(Pipe::Frames), end));
                 frames
             });
-            entries.insert(number, Entry { state: State::Requested(answer), outputs, _input: open });
+            entries
+                .insert(number, HostProcessEntry { state: HostProcessState::Requested(answer), outputs, _input: open });
             frames
         };
         let spawn = far(self, request, name, makes_dir, frames.is_some());
@@ -281,9 +283,9 @@ impl HostConnection {
                 let process = Arc::new(Process::new(number, pid, Arc::<Self>::clone(self)));
                 let mut entries = self.entries.lock();
                 let Some(entry) = entries.as_mut().and_then(|entries| entries.get_mut(&number)) else { return };
-                let requested = std::mem::replace(&mut entry.state, State::Running(Arc::clone(&process)));
+                let requested = std::mem::replace(&mut entry.state, HostProcessState::Running(Arc::clone(&process)));
                 drop(entries);
-                if let State::Requested(answer) = requested
+                if let HostProcessState::Requested(answer) = requested
                     && let Err(Ok(process)) = answer.send(Ok(process))
                 {
                     // The caller has given up.
@@ -292,12 +294,17 @@ impl HostConnection {
             }
             FromRelay::Spawned { process, outcome: Err(failure) } => {
                 self.trunk.forget(process);
-                if let Some(Entry { state: State::Requested(answer), .. }) = self.forget(process) {
+                if let Some(HostProcessEntry { state: HostProcessState::Requested(answer), .. }) = self.forget(process)
+                {
                     let _ = answer.send(Err(error(failure))); // The caller may have given up.
                 }
             }
             FromRelay::Process { process, event: event @ ProcessEvent::Gone { .. } } => {
-                let Some(Entry { state: State::Running(process), outputs, .. }) = self.forget(process) else { return };
+                let Some(HostProcessEntry { state: HostProcessState::Running(process), outputs, .. }) =
+                    self.forget(process)
+                else {
+                    return;
+                };
                 is_gone(process, outputs, event);
             }
             FromRelay::Process { process, event } => {
@@ -328,12 +335,12 @@ impl HostConnection {
 
     fn running(&self, process: u64) -> Option<Arc<Process>> {
         match &self.entries.lock().as_ref()?.get(&process)?.state {
-            State::Running(process) => Some(Arc::clone(process)),
-            State::Requested(_) => None,
+            HostProcessState::Running(process) => Some(Arc::clone(process)),
+            HostProcessState::Requested(_) => None,
         }
     }
 
-    fn forget(&self, process: u64) -> Option<Entry> {
+    fn forget(&self, process: u64) -> Option<HostProcessEntry> {
         self.entries.lock().as_mut()?.remove(&process)
     }
 }

@@ -120,13 +120,13 @@ pub(crate) extern "C" fn leave_all() {
 
 /// A peer's use of another host, which lasts from the peer's start until its test ends.
 #[derive(Clone, Debug)]
-pub(crate) struct Stay {
+pub(crate) struct HostLease {
     key: Key,
     has_own_dir: bool,
 }
 
-impl Stay {
-    /// Returns the `Stay` of the peer with these options, or `None` if the peer runs on this machine.
+impl HostLease {
+    /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this machine.
     pub(crate) fn of(options: &Arc<StartOptions>) -> Option<Self> {
         Some(Self { key: Key::of(options)?, has_own_dir: options.own_dir })
     }
