@@ -29,9 +29,8 @@ mod user;
 
 pub use built_in::nodes;
 pub use call::RemoteCall;
-pub use cluster::{NodeEvent, NodeMonitor};
+pub use cluster::{NodeChange, NodeEvent, NodeMonitor};
 pub use connect::address;
-pub use connection::WAS_SILENT;
 pub use control::Item;
 pub(crate) use epmd::EPMD_PORT;
 pub use functions::{Class, Done, Functions, Invocation, Outcome, serve};

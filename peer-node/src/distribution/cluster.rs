@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::connect::{self, failed};
-use super::connection::Connection;
+use super::connection::{Connection, DisconnectReason};
 use super::control::{self, Control, Item, Spawn};
 use super::encoded::atom;
 use super::functions::{Done, Functions, Invocation, Task};
@@ -42,7 +42,7 @@ pub(super) struct Cluster {
     /// The other nodes that are connected or connecting.
     peers: Mutex<Peers>,
     functions: Box<dyn Functions>,
-    monitors: Mutex<Vec<UnboundedSender<NodeEvent>>>,
+    monitors: Mutex<Vec<UnboundedSender<NodeChange>>>,
 }
 
 /// A node connected to this node or disconnected from it. [`NodeMonitor`] reports these events.
@@ -73,6 +73,15 @@ pub enum NodeEvent {
         /// A human-readable description of why the connection ended.
         reason: String,
     },
+}
+
+/// A [`NodeEvent`], with the facts that the public event only describes as text.
+#[derive(Clone, Debug)]
+pub struct NodeChange {
+    /// The event that [`NodeMonitor::next`] returns.
+    pub event: NodeEvent,
+    /// Whether the node is down because it has missed its ticks.
+    pub was_silent: bool,
 }
 
 impl Cluster {
@@ -178,7 +187,7 @@ impl Cluster {
             if !peers.up(node, attempt, &connection) {
                 return;
             }
-            self.report(&NodeEvent::Up(node.clone()));
+            self.report(&NodeChange { event: NodeEvent::Up(node.clone()), was_silent: false });
         }
         let this = Arc::clone(&self);
         let receive = move |frame: &[u8]| {
@@ -203,15 +212,16 @@ impl Cluster {
 
     /// Closes the connection to a node. Returns whether there was one.
     pub(super) fn disconnect(&self, node: &Atom, reason: &str) -> bool {
-        self.lose(node, None, reason)
+        self.lose(node, None, &DisconnectReason::Other(reason.to_owned()))
     }
 
     /// Closes the connection to `node`. If `only` is given, does so only if `only` is still the current connection.
-    fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &str) -> bool {
+    fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &DisconnectReason) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
             let Some(connection) = peers.take(node, only) else { return false };
-            self.report(&NodeEvent::Down { node: node.clone(), reason: reason.to_owned() });
+            let event = NodeEvent::Down { node: node.clone(), reason: reason.to_string() };
+            self.report(&NodeChange { event, was_silent: matches!(reason, DisconnectReason::Silent(_)) });
             connection
         };
         // Close the connection before notifying the processes, so that no later signal is lost in its send queue.
@@ -226,8 +236,8 @@ impl Cluster {
 
     /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each monitor sees every
     /// change exactly once.
-    fn report(&self, event: &NodeEvent) {
-        self.monitors.lock().retain(|monitor| monitor.send(event.clone()).is_ok());
+    fn report(&self, change: &NodeChange) {
+        self.monitors.lock().retain(|monitor| monitor.send(change.clone()).is_ok());
     }
 
     /// Delivers each message to its destination node, and also routes any replies that this node generates.
@@ -369,8 +379,9 @@ impl Cluster {
         let peers = self.peers.lock();
         self.monitors.lock().push(monitor.clone());
         if let Some(node) = only.clone().filter(|node| peers.connection(node).is_none()) {
+            let event = NodeEvent::Down { node, reason: "the node is not connected".to_owned() };
             // Cannot fail: the receiver `events` still exists.
-            let _ = monitor.send(NodeEvent::Down { node, reason: "the node is not connected".to_owned() });
+            let _ = monitor.send(NodeChange { event, was_silent: false });
         }
         NodeMonitor { only, events }
     }
@@ -398,7 +409,7 @@ impl fmt::Debug for Cluster {
 #[derive(Debug)]
 pub struct NodeMonitor {
     only: Option<Atom>,
-    events: UnboundedReceiver<NodeEvent>,
+    events: UnboundedReceiver<NodeChange>,
 }
 
 impl NodeMonitor {
@@ -407,6 +418,12 @@ impl NodeMonitor {
     /// # Errors
     /// Fails if no event occurs within `timeout`, or if the local node has stopped.
     pub async fn next(&mut self, timeout: Duration) -> Result<NodeEvent, Error> {
+        Ok(self.next_change(timeout).await?.event)
+    }
+
+    /// Like [`next`](Self::next), but also returns whether a lost node was silent.
+    #[doc(hidden)]
+    pub async fn next_change(&mut self, timeout: Duration) -> Result<NodeChange, Error> {
         let deadline = Deadline::of_user(timeout);
         let waited_for = "node event";
         loop {
@@ -414,10 +431,10 @@ impl NodeMonitor {
             let event = event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
             let stopped =
                 || Error::new(ErrorKind::NoConnection(None), "monitoring nodes", "the local node has stopped");
-            let event = event.ok_or_else(stopped)?;
-            let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &event;
+            let change = event.ok_or_else(stopped)?;
+            let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &change.event;
             if self.only.as_ref().is_none_or(|only| only == node) {
-                return Ok(event);
+                return Ok(change);
             }
         }
     }

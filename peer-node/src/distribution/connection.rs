@@ -1,6 +1,7 @@
 //! A connection to another node, after the handshake: frames, ticks and a queue.
 
 use std::convert::Infallible;
+use std::fmt;
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,8 +29,24 @@ const FULL: usize = 1 << 20;
 const TICK: [u8; 4] = [0; 4];
 /// The other node counts as lost after it has sent nothing for this many quarters of the ticktime.
 const SILENT: u32 = 4;
-/// The prefix of the disconnect reason when the other node was silent for too long.
-pub const WAS_SILENT: &str = "it was silent";
+
+/// Why a connection ended.
+pub(super) enum DisconnectReason {
+    /// The other node sent nothing for this ticktime.
+    Silent(Duration),
+    Other(String),
+}
+
+impl fmt::Display for DisconnectReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Silent(ticktime) => {
+                write!(f, "it was silent for {}, the `net_ticktime`", timeouts::display(*ticktime))
+            }
+            Self::Other(why) => f.write_str(why),
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Connection {
@@ -138,18 +155,16 @@ impl Connection {
         ticktime: Duration,
         probe: impl Fn(),
         handle: impl FnMut(&[u8]) -> bool + Send + 'static,
-    ) -> String {
+    ) -> DisconnectReason {
         let mut read = std::pin::pin!(self.read(handle));
         let why = tokio::select! {
             why = &mut read => {
                 self.close();
-                return why;
+                return DisconnectReason::Other(why);
             }
-            Err(error) = self.write() => error.to_string(),
+            Err(error) = self.write() => DisconnectReason::Other(error.to_string()),
             never = self.write_waiting() => match never {},
-            () = self.tick(ticktime, probe) => {
-                format!("{WAS_SILENT} for {}, the `net_ticktime`", timeouts::display(ticktime))
-            }
+            () = self.tick(ticktime, probe) => DisconnectReason::Silent(ticktime),
         };
         self.close();
         // Let the reader finish, so that processes receive all arrived messages before they learn that the connection

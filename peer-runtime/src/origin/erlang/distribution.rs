@@ -10,7 +10,7 @@ use peer_base::util::name;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 use peer_node::diag::error::Error;
 use peer_node::distribution::gen_server::{self, Request};
-use peer_node::distribution::{self, Event, NodeEvent, Outcome, Process};
+use peer_node::distribution::{self, Event, NodeChange, NodeEvent, Outcome, Process};
 use peer_node::protocol::erlang::packets::Packets;
 use peer_node::term::reader::Reader;
 use peer_node::term::{Atom, Pid, Term, writer};
@@ -59,7 +59,7 @@ pub(super) fn carry(
                     None => return,
                 },
                 Some(reply) = io_thread::next(&mut control.calls), if !control.calls.is_empty() => Some(reply),
-                Ok(change) = nodes.next(UNLIMITED) => {
+                Ok(change) = nodes.next_change(UNLIMITED) => {
                     control.report_silence(change, &context);
                     None
                 }
@@ -90,10 +90,9 @@ struct Control {
 impl Control {
     /// Reports a node that has missed its ticks, so that the node is killed. Otherwise it would exit with status 0, as
     /// if it had finished normally.
-    fn report_silence(&self, change: NodeEvent, context: &ConnectionContext) {
-        if let NodeEvent::Down { node, reason } = change
+    fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
+        if let NodeChange { event: NodeEvent::Down { node, reason }, was_silent: true } = change
             && self.node == Some(node)
-            && reason.starts_with(distribution::WAS_SILENT)
         {
             context.peer.console.note(&format!("lost the control connection: {reason}"));
             context.report(ConnectionEvent::Silent);
