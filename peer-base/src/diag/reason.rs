@@ -56,11 +56,17 @@ impl Reason {
     /// Formats the reason together with `explanation`, which may be a source location such as `at src/kv.rs:7:5`.
     #[doc(hidden)]
     pub fn explained(&self, explanation: Option<&str>) -> String {
-        match explanation {
-            Some(place) if place.starts_with("at ") => format!("{self} {place}"),
-            Some(explanation) => format!("{self}: {explanation}"),
-            None => self.to_string(),
-        }
+        format!("{self}{}", explanation_suffix(explanation))
+    }
+}
+
+/// Formats `explanation` as the text that follows a [`Reason`]. A source location follows without a colon. It is
+/// recognized by its text, because it may come from another process: a relay's crash report, or a server's last line.
+pub fn explanation_suffix(explanation: Option<&str>) -> String {
+    match explanation {
+        Some(place) if place.starts_with("at ") => format!(" {place}"),
+        Some(explanation) => format!(": {explanation}"),
+        None => String::new(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use peer_base::diag::reason::Reason;
+use peer_base::diag::reason::{Reason, explanation_suffix};
 use peer_base::util::timeouts::display;
 
 use super::crash_site::Explanation;
@@ -44,7 +44,7 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
     // and not because of a failed call.
     let is_unasked = matches!(cause, Cause::Crash | Cause::Finished);
     if is_unasked && has_started && launch_spec.linked && options.peer_down == Some(PeerDown::Crash) {
-        let explanation = peer.explain(reason).split_off(reason.to_string().len());
+        let explanation = explanation_suffix(peer.explanation(reason).map(|it| it.text).as_deref());
         let report = describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string();
         peer.event(PeerEvent::Crashed { report, at, is_trap: reason.is_trap() });
     }
