@@ -220,13 +220,18 @@ impl Snapshot {
     }
 
     pub(crate) fn description(&self) -> Description {
+        self.description_with_places(|_| None)
+    }
+
+    /// Describes the peer. For the function name of each listed call, `place_of` returns where the call is waiting.
+    pub(crate) fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));
         let calls = first(self.calls.iter().map(|CallInFlight { function, time, has_caller }| {
             let more = if *has_caller { "" } else { ", its caller has stopped waiting" };
-            doing_for(function, *time) + more
+            doing_for(function, place_of(function), *time) + more
         }));
-        let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, *time)));
+        let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, None, *time)));
         let last_err = self.last_err.as_ref().filter(|error| error.is_result()).map(|error| {
             format!("`{}`, {} ago", error.function, timeouts::tenths(self.at.saturating_duration_since(error.at)))
         });
@@ -303,8 +308,9 @@ impl fmt::Display for Description {
     }
 }
 
-fn doing_for(name: &str, time: Duration) -> String {
-    format!("`{name}`, for {}", timeouts::tenths(time))
+fn doing_for(name: &str, place: Option<&str>, time: Duration) -> String {
+    let place = place.map(|place| format!(" {place}")).unwrap_or_default();
+    format!("`{name}`{place}, for {}", timeouts::tenths(time))
 }
 
 /// Returns the first [`SHOWN`] items, followed by a count of the omitted items.

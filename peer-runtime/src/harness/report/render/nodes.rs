@@ -48,21 +48,14 @@ impl Described {
 /// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started
 /// by a cast.
 fn described(peer: &Snapshot, running: &[FunctionPlace]) -> Description {
-    let mut description = peer.description();
     let mut running: Vec<_> = running.iter().filter(|(node, ..)| node == peer.name()).collect();
     // Ignore the rank number that follows the function path in the name of a rank's call.
     let is_it = |call: &str, function: &str| call.split(' ').next() == Some(function);
-    for call in &mut description.calls {
-        let called = call.trim_matches('`').replace('`', " ");
-        if let Some(at) = running.iter().position(|(_, function, _)| is_it(&called, function)) {
-            let (_, function, path) = running.remove(at);
-            let end = function.len() + 1;
-            // Insert the location after the function name, which is enclosed in backticks.
-            if let Some(end) = call[end..].find('`').map(|more| end + more + 1) {
-                call.insert_str(end, &format!(" {}", innermost(path)));
-            }
-        }
-    }
+    let mut description = peer.description_with_places(|call| {
+        let at = running.iter().position(|(_, function, _)| is_it(call, function))?;
+        let (.., path) = running.remove(at);
+        Some(innermost(path))
+    });
     running.retain(|(_, function, _)| !peer.called().any(|call| is_it(call, function)));
     let by_cast = |(_, function, path): &FunctionPlace| format!("`{function}` {}, by a cast", innermost(path));
     description.calls.extend(running.into_iter().map(by_cast));
