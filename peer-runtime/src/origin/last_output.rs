@@ -3,14 +3,12 @@
 use std::collections::VecDeque;
 
 use peer_base::diag::reason::Reason;
+use peer_node::node::extension::NOTE;
 
 use crate::diag::foreign::last_words::{self, LastWords};
 
 /// Number of bytes of a peer's output that are kept for reports.
 const KEPT: usize = 64 << 10;
-
-/// The prefix of lines that this crate prints.
-const NOTE: &str = "[peer] ";
 
 /// The newest bytes that a peer printed.
 #[derive(Debug)]

@@ -49,7 +49,8 @@ pub(crate) enum LineKind {
 }
 
 impl Line {
-    /// Whether this crate wrote the line, and not the node.
+    /// Whether this crate wrote the line, and not the node's own code. `kind` cannot tell, because the notes that this
+    /// crate prints inside a node arrive as ordinary output.
     pub(crate) fn is_note(&self) -> bool {
         self.text.starts_with(NOTE)
     }
