@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::linearizable::{self, Numbering, Translation};
-use super::search::{Machine, State};
+use super::search::{Machine, StateId};
 
 /// How many missing or repeated appends a counterexample shows.
 const LISTED: usize = 2;
@@ -91,12 +91,12 @@ fn text(operation: &Op<KeyValue>) -> &str {
 
 /// The state for all values that are not a prefix of any reply. In this state, no get can match until the next put,
 /// regardless of further appends.
-const UNSEEN: State = State::MAX;
+const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Action<'a> {
-    Is(State),
-    Store(State),
+    Is(StateId),
+    Store(StateId),
     Append(&'a str),
 }
 
@@ -109,11 +109,11 @@ struct Store<'a> {
     prefixes: Numbering<(usize, usize)>,
     actions: Numbering<Action<'a>>,
     /// Caches the state that results from an append, keyed by the previous state and the action.
-    appended: HashMap<(State, usize), State>,
+    appended: HashMap<(StateId, usize), StateId>,
 }
 
 impl Store<'_> {
-    fn state(&mut self, value: &str) -> State {
+    fn state(&mut self, value: &str) -> StateId {
         let first = self.replies.partition_point(|reply| *reply < value);
         let is_seen = self.replies.get(first).is_some_and(|reply| reply.starts_with(value));
         if is_seen { self.prefixes.add((first, value.len())) } else { UNSEEN }
@@ -134,7 +134,7 @@ impl Store<'_> {
 }
 
 impl Machine for Store<'_> {
-    fn step(&mut self, state: State, action: usize) -> Option<State> {
+    fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
         match self.actions.values[action] {
             Action::Is(value) => (state == value).then_some(state),
             Action::Store(value) => Some(value),
@@ -172,7 +172,7 @@ impl Translation for Store<'_> {
         (operation.is_ok() || action != Action::Store(UNSEEN)).then(|| self.actions.add(action))
     }
 
-    fn clues(&self, wrong: usize, _: &BTreeSet<State>) -> Vec<Clue> {
+    fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {
         let get = self.operations[wrong];
         let earlier = || self.operations.iter().enumerate().rev().filter(|(_, other)| other.begin <= get.end);
         let appends = earlier().filter(|(_, other)| matches!(other.input, Append(_)));

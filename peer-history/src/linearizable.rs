@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::checker::{Budget, Clue, Finding};
 use super::operation::Operation;
-use super::search::{Call, Machine, Searched, State, search};
+use super::search::{Call, Machine, Searched, StateId, search};
 
 /// How many concurrent operations a counterexample shows.
 const CONCURRENT: usize = 3;
@@ -43,7 +43,7 @@ pub(super) trait Translation: Machine {
     fn action(&mut self, operation: usize) -> Option<usize>;
 
     /// Returns the operations that show why the reply of operation `wrong` is impossible in all of `states`.
-    fn clues(&self, wrong: usize, states: &BTreeSet<State>) -> Vec<Clue>;
+    fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue>;
 }
 
 pub(super) fn check<I, O>(operations: &[&Operation<I, O>], mut machine: impl Translation, budget: Budget) -> Finding {

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::linearizable::{self, Numbering, Translation};
-use super::search::{Machine, State};
+use super::search::{Machine, StateId};
 
 /// How many of the possible replies a report lists.
 const LISTED: usize = 4;
@@ -87,7 +87,7 @@ struct Interpreter<'a, M: Model> {
 }
 
 impl<M: Model> Machine for Interpreter<'_, M> {
-    fn step(&mut self, state: State, action: usize) -> Option<State> {
+    fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
         let (mut model, operation) = (M::clone(&self.states.values[state]), self.operations[action]);
         let right = model.apply(&operation.input);
         if operation.output().is_some_and(|output| *output != right) {
@@ -125,8 +125,8 @@ impl<M: Model> Translation for Interpreter<'_, M> {
         Some(index)
     }
 
-    fn clues(&self, wrong: usize, states: &BTreeSet<State>) -> Vec<Clue> {
-        let reply = |state: &State| M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input);
+    fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue> {
+        let reply = |state: &StateId| M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input);
         let replies: BTreeSet<String> = states.iter().map(|state| format!("{:?}", reply(state))).collect();
         let more = if replies.len() > LISTED { " or …" } else { "" };
         let listed: Vec<String> = replies.into_iter().take(LISTED).collect();

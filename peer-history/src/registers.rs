@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::linearizable::{self, Numbering, Translation};
 use super::operation::Operation;
-use super::search::{Machine, State};
+use super::search::{Machine, StateId};
 
 /// Checks that each key is a linearizable register, which starts empty.
 ///
@@ -121,14 +121,14 @@ fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
 }
 
 /// The state for all values that no operation read or expected. No reply can distinguish between these values.
-const UNSEEN: State = State::MAX;
+const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Action {
-    Store(State),
+    Store(StateId),
     /// Requires the first state and stores the second. A read is modelled as a swap of a value with itself.
-    Swap(State, State),
-    IsNot(State),
+    Swap(StateId, StateId),
+    IsNot(StateId),
     /// The recorded reply does not fit the kind of request, so no state can produce it.
     Impossible,
 }
@@ -141,7 +141,7 @@ struct Register<'a, V> {
 }
 
 impl<V> Machine for Register<'_, V> {
-    fn step(&mut self, state: State, action: usize) -> Option<State> {
+    fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
         match self.actions.values[action] {
             Action::Store(new) => Some(new),
             Action::Swap(old, new) if state == old => Some(new),
@@ -173,7 +173,7 @@ impl<V: Eq + Hash> Translation for Register<'_, V> {
         }))
     }
 
-    fn clues(&self, wrong: usize, _: &BTreeSet<State>) -> Vec<Clue> {
+    fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {
         let (end, Some(value)) = (self.operations[wrong].end, compared(self.operations[wrong])) else {
             return Vec::new();
         };

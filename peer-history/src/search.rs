@@ -15,13 +15,13 @@ const STEPS_PER_READING: usize = 64;
 /// The estimated bytes per remembered position, excluding its lists but including table and allocator overhead.
 const POSITION_BYTES: usize = 256;
 
-/// The number of a state. The initial state is 0.
-pub(super) type State = usize;
+/// The number that identifies a state of a [`Machine`]. The initial state is 0.
+pub(super) type StateId = usize;
 
 /// A model whose states and operations are numbers.
 pub(super) trait Machine {
     /// Returns the state after an action, or `None` if the action's recorded reply is impossible in this state.
-    fn step(&mut self, state: State, action: usize) -> Option<State>;
+    fn step(&mut self, state: StateId, action: usize) -> Option<StateId>;
 
     /// Returns the memory used by the machine's states, in bytes.
     fn bytes(&self) -> usize {
@@ -45,7 +45,7 @@ pub(super) struct Call {
 pub(super) enum Searched {
     Found,
     /// The first operation whose reply no order explains, and the states in which it was tried.
-    Impossible(usize, BTreeSet<State>),
+    Impossible(usize, BTreeSet<StateId>),
     OutOfSteps,
     OutOfTime,
     OutOfMemory,
@@ -53,7 +53,7 @@ pub(super) enum Searched {
 
 #[derive(Default, PartialEq, Eq, Hash)]
 struct Position {
-    state: State,
+    state: StateId,
     /// How many calls have begun.
     begun: usize,
     /// The calls that have begun and must still be placed in the order, sorted by reply time.
@@ -71,7 +71,7 @@ struct Frame {
     /// How many of the open and spare calls were tried.
     tried: usize,
     /// The previous state, if this frame was reached by placing a spare call.
-    before_spare: Option<State>,
+    before_spare: Option<StateId>,
 }
 
 struct Search<'a> {
@@ -126,7 +126,7 @@ impl Search<'_> {
 
     /// Returns the next call to try and the state after it. The call is an index into the open calls followed by the
     /// spare calls.
-    fn choose(&mut self, frame: &mut Frame) -> Option<(usize, State)> {
+    fn choose(&mut self, frame: &mut Frame) -> Option<(usize, StateId)> {
         let (calls, state) = (self.calls, frame.position.state);
         let (open, spare) = (&frame.position.open[..], &frame.spare[..]);
         let count = open.len() + spare.len();
@@ -156,7 +156,7 @@ impl Search<'_> {
         None
     }
 
-    fn place(&self, frame: &Frame, choice: usize, state: State) -> Frame {
+    fn place(&self, frame: &Frame, choice: usize, state: StateId) -> Frame {
         let (mut open, mut spare) = (frame.position.open.clone(), Rc::clone(&frame.spare));
         let of_spare = choice.checked_sub(open.len());
         match of_spare {

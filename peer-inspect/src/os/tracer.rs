@@ -15,7 +15,7 @@ use std::time::Duration;
 use alarm::Alarm;
 use session::{Observer, Session};
 pub(crate) use shared::{Difference, Facts, Halt};
-use shared::{HaltRequest, Shared};
+use shared::{HaltRequest, TracerState};
 
 use super::ptrace::Stop;
 use peer_base::util::mutex::Mutex;
@@ -27,7 +27,7 @@ static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 /// The handle to a thread that traces a process. Tracing ends soon after it is dropped.
 pub(crate) struct Tracer {
     pid: u32,
-    shared: Arc<Shared>,
+    shared: Arc<TracerState>,
     requests: mpsc::Sender<HaltRequest>,
 }
 
@@ -51,7 +51,7 @@ impl Tracer {
         let ((attached, outcome), (requests, inbox)) = (mpsc::channel(), mpsc::channel());
         let trace = move || {
             let Ok(alarm) = Alarm::for_this_thread() else { return };
-            let shared = Arc::new(Shared { alarm, facts: Mutex::default() });
+            let shared = Arc::new(TracerState { alarm, facts: Mutex::default() });
             if let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) {
                 let _ = attached.send(Arc::clone(&shared)); // The receiver waits for this.
                 session.follow(&shared.alarm, &inbox);

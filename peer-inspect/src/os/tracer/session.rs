@@ -11,7 +11,7 @@ use peer_base::util::timeouts::Deadline;
 use super::alarm::Alarm;
 use super::blocking;
 use super::repeat::{Repair, Repeat};
-use super::shared::{Difference, Facts, HaltRequest, Shared};
+use super::shared::{Difference, Facts, HaltRequest, TracerState};
 use super::sleeps::Sleep;
 use crate::os::CRASH_SIGNALS;
 use crate::os::process::Inspected;
@@ -37,7 +37,7 @@ pub(super) struct Session {
     /// The start time of the process. It detects whether the pid was reused while no thread was traced.
     started: Option<u64>,
     /// The shared state and the observer of a lasting session. `None` for a session that halts threads only once.
-    lasting: Option<(Arc<Shared>, Observer)>,
+    lasting: Option<(Arc<TracerState>, Observer)>,
     threads: BTreeMap<u32, Thread>,
     /// The interrupted system calls that are being repeated, by thread id.
     repeats: BTreeMap<u32, Repeat>,
@@ -75,7 +75,7 @@ struct Thread {
 impl Session {
     /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a running process.
     /// Returns `None` if the kernel refuses to attach.
-    pub(super) fn lasting(pid: u32, only: Option<u32>, shared: Arc<Shared>, observe: Observer) -> Option<Self> {
+    pub(super) fn lasting(pid: u32, only: Option<u32>, shared: Arc<TracerState>, observe: Observer) -> Option<Self> {
         let (started, lasting) = (Seen::read(pid).map(|process| process.started), Some((shared, observe)));
         let mut session = Self { started, lasting, is_held: only.is_none(), is_leaving: false, ..Self::brief(pid) };
         match only {

@@ -9,7 +9,8 @@ use peer_base::util::timeouts::READ;
 use super::alarm::Alarm;
 use crate::os::stack_copy::Registers;
 
-pub(super) struct Shared {
+/// The state that a tracing thread shares with the `Tracer` that controls it.
+pub(super) struct TracerState {
     pub(super) alarm: Alarm,
     pub(super) facts: Mutex<Facts>,
 }

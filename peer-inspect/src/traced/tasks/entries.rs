@@ -10,12 +10,13 @@ use crate::traced::units::{self, Data, Unit, Units};
 /// The offset of an entry in `.debug_info`.
 pub(super) type Id = usize;
 
-pub(super) struct Entry {
+/// An entry of the DWARF debug information, together with the compilation unit that contains it.
+pub(super) struct DwarfEntry {
     unit: Unit,
     entry: DebuggingInformationEntry<Data>,
 }
 
-impl Entry {
+impl DwarfEntry {
     pub(super) fn tag(&self) -> DwTag {
         self.entry.tag()
     }
@@ -130,7 +131,8 @@ impl Index {
                     attributes = rest;
                 }
                 (gimli::DW_TAG_variable, _) if open.len() == 1 => {
-                    match (Entry { unit, entry: unit.entry(UnitOffset(id - start))? }).operation(gimli::DW_AT_location)
+                    match (DwarfEntry { unit, entry: unit.entry(UnitOffset(id - start))? })
+                        .operation(gimli::DW_AT_location)
                     {
                         Some(Operation::Address { address }) => index.defined.push((address, id)),
                         Some(Operation::AddressIndex { index: at }) => index.defined.push((unit.address(at)?, id)),
@@ -161,20 +163,20 @@ impl Entries {
         Self { units, indexes: HashMap::new() }
     }
 
-    pub(super) fn get(&self, id: Id) -> Option<Entry> {
+    pub(super) fn get(&self, id: Id) -> Option<DwarfEntry> {
         let unit = self.units.at_offset(id)?;
-        Some(Entry { unit, entry: unit.entry(UnitOffset(id - unit.header.offset().0)).ok()? })
+        Some(DwarfEntry { unit, entry: unit.entry(UnitOffset(id - unit.header.offset().0)).ok()? })
     }
 
     /// The function or the vtable that begins at an address of the file.
-    pub(super) fn at_address(&mut self, address: u64) -> Option<Entry> {
+    pub(super) fn at_address(&mut self, address: u64) -> Option<DwarfEntry> {
         let (_, id) = *self.index(self.units.at_address(address)?).defined.iter().find(|(at, _)| *at == address)?;
         self.get(id)
     }
 
     /// Returns the entry's abstract origin, or else the entry itself. If a function is also inlined, its names and
     /// types are in the abstract origin.
-    pub(super) fn origin(&self, entry: Entry) -> Entry {
+    pub(super) fn origin(&self, entry: DwarfEntry) -> DwarfEntry {
         entry.reference(gimli::DW_AT_abstract_origin).and_then(|id| self.get(id)).unwrap_or(entry)
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use addr2line::gimli::{self, DW_AT_type, DW_TAG_member};
 
-use super::entries::{Entries, Entry, Id};
+use super::entries::{DwarfEntry, Entries, Id};
 
 /// How deep a search looks into the fields of a type.
 const DEPTH: u32 = 14;
@@ -134,7 +134,7 @@ impl Types {
     }
 }
 
-fn member(entry: &Entry, value: Option<u64>) -> Option<Member> {
+fn member(entry: &DwarfEntry, value: Option<u64>) -> Option<Member> {
     let offset = entry.number(gimli::DW_AT_data_member_location).filter(|offset| *offset <= u32::MAX.into())?;
     Some(Member { name: entry.name(), offset, of: entry.reference(DW_AT_type)?, value, declared: entry.declared() })
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use addr2line::gimli::{self, Operation};
 
-use super::entries::{Entries, Entry, Id};
+use super::entries::{DwarfEntry, Entries, Id};
 use crate::traced::tasks::source_code::{self, Use};
 use crate::traced::thread::Call;
 
@@ -33,7 +33,7 @@ impl Variable {
         let (file, first_line) = entries.origin(function).declared().or_else(|| in_scope.first()?.declared())?;
         // Read the source, because the debug information does not record whether a variable was moved.
         let source = fs::read_to_string(file).ok()?;
-        let variable = |entry: &Entry| {
+        let variable = |entry: &DwarfEntry| {
             let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
             let used = source_code::use_of(&source, entry.name(), declared + 1..=line.into());
             Self::of(entry, frame)
@@ -43,7 +43,7 @@ impl Variable {
         Some(in_scope.iter().filter_map(variable).collect())
     }
 
-    fn of(entry: &Entry, frame: usize) -> Option<Self> {
+    fn of(entry: &DwarfEntry, frame: usize) -> Option<Self> {
         let (mut register, mut offsets) = (frame, Vec::new());
         for operation in entry.location()? {
             match operation {
@@ -71,7 +71,7 @@ impl Variable {
 }
 
 /// Returns a function's frame base register, as an index into [`Call::registers`].
-pub(super) fn frame_register(function: &Entry) -> Option<usize> {
+pub(super) fn frame_register(function: &DwarfEntry) -> Option<usize> {
     let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
     REGISTERS.iter().position(|number| *number == register.0)
 }
