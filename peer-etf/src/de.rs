@@ -20,7 +20,7 @@ type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
 
 /// Deserializes one term whose nesting depth has already been checked.
 #[derive(Debug)]
-pub struct Deserializer<'de> {
+pub(crate) struct Deserializer<'de> {
     reader: Reader<'de>,
     /// The position of the reader before the most recent token.
     last: Reader<'de>,
@@ -29,7 +29,7 @@ pub struct Deserializer<'de> {
 }
 
 impl<'de> Deserializer<'de> {
-    pub fn new(reader: Reader<'de>) -> Self {
+    pub(crate) fn new(reader: Reader<'de>) -> Self {
         Self { last: reader.clone(), reader, is_result: false }
     }
 

@@ -37,7 +37,7 @@ enum Last {
 
 /// Appends one term to a buffer.
 #[derive(Debug)]
-pub struct Serializer<'a> {
+pub(crate) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     style: Style,
     last: Last,
@@ -50,7 +50,7 @@ pub struct Serializer<'a> {
 }
 
 impl<'a> Serializer<'a> {
-    pub fn new(out: &'a mut Vec<u8>) -> Self {
+    pub(crate) fn new(out: &'a mut Vec<u8>) -> Self {
         Self {
             out,
             style: Style::Binary,
@@ -62,7 +62,7 @@ impl<'a> Serializer<'a> {
     }
 
     /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish them from tuples.
-    pub fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+    pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.is_array = std::any::type_name::<T>().trim_start_matches('&').starts_with('[');
         value.serialize(self)
     }
@@ -325,7 +325,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
 
 /// Serializes the elements of a list or a map. The element count is filled in at the end.
 #[derive(Debug)]
-pub struct Parts<'s, 'a> {
+pub(crate) struct Parts<'s, 'a> {
     of: &'s mut Serializer<'a>,
     start: usize,
     count: usize,
@@ -421,7 +421,7 @@ impl ser::SerializeMap for Parts<'_, '_> {
 
 /// Serializes the items of a tuple whose length has already been written.
 #[derive(Debug)]
-pub struct Items<'s, 'a>(&'s mut Serializer<'a>);
+pub(crate) struct Items<'s, 'a>(&'s mut Serializer<'a>);
 
 macro_rules! items {
     ($($trait:ident $function:ident),*) => { $(

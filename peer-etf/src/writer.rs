@@ -49,7 +49,7 @@ pub fn nil(out: &mut Vec<u8>) {
 }
 
 /// Appends the header of a map. The caller must then append `pairs` keys, each followed by its value.
-pub fn map(out: &mut Vec<u8>, pairs: usize) {
+pub(crate) fn map(out: &mut Vec<u8>, pairs: usize) {
     long(out, tag::MAP, pairs);
 }
 
@@ -65,7 +65,7 @@ pub fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// Appends `text` as an Erlang string, which is a list of characters.
-pub fn text(out: &mut Vec<u8>, text: &str) {
+pub(crate) fn text(out: &mut Vec<u8>, text: &str) {
     if !text.is_empty() {
         list(out, text.chars().count());
         text.chars().for_each(|char| integer(out, u32::from(char).into()));
@@ -125,7 +125,7 @@ pub fn pid(out: &mut Vec<u8>, node: &str, numbers: [u32; 3]) {
     numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
 }
 
-pub fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
+pub(crate) fn port(out: &mut Vec<u8>, node: &str, id: u64, creation: u32) {
     out.push(tag::V4_PORT);
     atom(out, node);
     out.extend(id.to_be_bytes());

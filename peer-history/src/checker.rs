@@ -47,9 +47,9 @@ pub type Op<C> = Operation<<C as Checker>::Input, <C as Checker>::Output>;
 /// The step, memory and time limits for checking one key.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    pub steps: usize,
-    pub bytes: usize,
-    pub deadline: Deadline,
+    pub(crate) steps: usize,
+    pub(crate) bytes: usize,
+    pub(crate) deadline: Deadline,
 }
 
 /// The result of checking one key.

@@ -27,7 +27,7 @@ pub enum Outcome<O> {
 }
 
 impl<I, O> Operation<I, O> {
-    pub fn output(&self) -> Option<&O> {
+    pub(crate) fn output(&self) -> Option<&O> {
         match &self.outcome {
             Outcome::Ok(output) => Some(output),
             _ => None,
@@ -38,7 +38,7 @@ impl<I, O> Operation<I, O> {
         matches!(self.outcome, Outcome::Ok(_))
     }
 
-    pub fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Fail(_))
     }
 

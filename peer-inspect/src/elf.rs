@@ -24,7 +24,7 @@ impl Elf {
 
     /// Whether a section, which should be small, contains `text`.
     #[cfg(stacks)]
-    pub fn mentions(&self, section: &str, text: &str) -> bool {
+    pub(crate) fn mentions(&self, section: &str, text: &str) -> bool {
         let data = self.section(section).and_then(|section| section.data(NativeEndian, &self.0).ok());
         String::from_utf8_lossy(data.unwrap_or_default()).contains(text)
     }
