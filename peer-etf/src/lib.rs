@@ -1,8 +1,11 @@
 //! Erlang's external term format (ETF) for `peer`: the bytes in which Erlang nodes exchange data.
 //!
 //! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes without building a `Term`;
-//! the book's page `docs/src/erlang/data.md` says which term each Rust value becomes. This crate does no I/O, and no input
-//! makes it panic. Use it only through `peer::erlang`: its own interface changes without notice.
+//! the book's page `docs/src/erlang/data.md` says which term each Rust value becomes. The modules `reader`, `writer`
+//! and `tag` work on single tokens, for protocol code, and `printed` parses the print requests of Erlang processes.
+//!
+//! This crate does no I/O, and its decoders return an error for malformed bytes instead of panicking. Use it only
+//! through `peer::erlang`: its own interface changes without notice.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -16,17 +19,13 @@ mod display;
 mod error;
 mod items;
 mod mapping;
-#[doc(hidden)]
 pub mod printed;
-#[doc(hidden)]
 pub mod reader;
 mod ser;
-#[doc(hidden)]
 pub mod tag;
 #[cfg(test)]
 mod tests;
 mod value;
-#[doc(hidden)]
 pub mod writer;
 
 pub use error::InvalidTerm;
@@ -92,8 +91,8 @@ impl Term {
     }
 }
 
-/// Like [`Term::characters`], but reads an encoded term, because such lists may be nested deeper than a [`Term`]
-/// allows.
+/// Returns the text of an encoded term that Erlang can print: a binary, or a list of characters, binaries and nested
+/// lists. The lists may be nested deeper than a [`Term`] allows.
 pub fn characters(chars: &[u8]) -> Option<String> {
     let mut reader = Reader::new(chars);
     let (mut text, mut left) = (String::new(), 1);

@@ -2,12 +2,20 @@
 
 use super::reader::Reader;
 
+/// What an Erlang process asks its group leader to print.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Printed<'a> {
     /// The text to print, as an encoded term.
     Text(&'a [u8]),
     /// A function call, with encoded arguments, that returns the text to print. The printing process makes the call.
-    Result { module: String, function: String, arguments: &'a [u8] },
+    Result {
+        /// The module of the function.
+        module: String,
+        /// The name of the function.
+        function: String,
+        /// The arguments, as an encoded list.
+        arguments: &'a [u8],
+    },
 }
 
 impl<'a> Printed<'a> {

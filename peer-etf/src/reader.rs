@@ -20,20 +20,28 @@ pub(super) const LONGEST_ATOM: usize = 255;
 /// Why bytes are not a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
+    /// The input is truncated.
     #[error("the input ends in the middle of a term")]
     Short,
+    /// This byte is not the tag of any supported term.
     #[error("no term begins with the byte {0}")]
     Tag(u8),
+    /// The nesting depth exceeds this limit.
     #[error("the term is nested more than {0} levels deep")]
     Deep(usize),
+    /// An atom is too long, or is not valid UTF-8.
     #[error("the term contains an atom that is not UTF-8, or has more than {LONGEST_ATOM} characters")]
     Atom,
+    /// A float is malformed or not finite.
     #[error("the term contains a float that is not a number")]
     Float,
+    /// The bit count of a bitstring does not fit its bytes.
     #[error("the term contains a binary with a wrong number of bits")]
     Bits,
+    /// This many bytes follow the term.
     #[error("there are {0} trailing bytes after the term")]
     Rest(usize),
+    /// The term is not of the expected kind, which the text names, such as "a tuple".
     #[error("the term is not {0}")]
     Other(&'static str),
 }
@@ -41,47 +49,69 @@ pub enum Problem {
 /// The header of a term. If the term has nested parts, they follow as further tokens.
 #[derive(Debug, PartialEq)]
 pub enum Token<'a> {
+    /// An atom, as its name.
     Atom(Cow<'a, str>),
+    /// An integer that fits in an `i64`.
     Integer(i64),
-    /// An integer of any size. `digits` is its absolute value in little-endian order.
+    /// An integer that does not fit in an `i64`.
     Big {
+        /// Whether the integer is negative.
         is_negative: bool,
+        /// The absolute value, as little-endian bytes.
         digits: &'a [u8],
     },
+    /// A finite float.
     Float(f64),
+    /// A binary.
     Binary(&'a [u8]),
     /// A bitstring: its bytes, and the number of bits used in the last byte.
     Bits(&'a [u8], u8),
     /// An Erlang string: a list of small integers, stored as one byte each.
     Text(&'a [u8]),
+    /// The empty list.
     Nil,
     /// A list with this many items. The items follow, and then the tail, which is `Nil` for a proper list.
     List(usize),
+    /// A tuple with this many items. The items follow.
     Tuple(usize),
     /// A map with this many pairs. Each key follows together with its value.
     Map(usize),
     /// A native record. The values of its fields follow.
     Record {
+        /// The number of fields.
         fields: usize,
+        /// Whether other modules may use the record.
         is_exported: bool,
         /// The encoded atoms that name the module, the record, and each field.
         names: &'a [u8],
     },
+    /// A process identifier.
     Pid {
+        /// The node on which the process runs.
         node: Cow<'a, str>,
+        /// The number of the process on its node.
         id: u32,
+        /// The second part of the process number, which extends `id`.
         serial: u32,
+        /// The creation number of the node, which changes each time the node starts.
         creation: u32,
     },
+    /// A port identifier.
     Port {
+        /// The node that owns the port.
         node: Cow<'a, str>,
+        /// The number of the port on its node.
         id: u64,
+        /// The creation number of the node.
         creation: u32,
     },
-    /// A reference. `numbers` holds its 32-bit numbers in order, each big-endian.
+    /// A reference.
     Reference {
+        /// The node that created the reference.
         node: Cow<'a, str>,
+        /// The creation number of the node.
         creation: u32,
+        /// The 32-bit numbers of the reference in order, each big-endian.
         numbers: &'a [u8],
     },
     /// A function, as its complete encoding.
@@ -104,6 +134,7 @@ impl Token<'_> {
 pub struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    /// Creates a reader at the start of `bytes`, which must not begin with the version byte.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
@@ -116,6 +147,7 @@ impl<'a> Reader<'a> {
         Ok(Self::new(bytes))
     }
 
+    /// Returns the bytes that have not been read yet.
     pub fn rest(&self) -> &'a [u8] {
         self.0
     }
@@ -158,6 +190,7 @@ impl<'a> Reader<'a> {
         if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Problem::Short) }
     }
 
+    /// Reads an atom, and returns its name. Fails for any other term.
     pub fn atom(&mut self) -> Result<Cow<'a, str>, Problem> {
         let tag = self.u8()?;
         let length = match tag {
@@ -176,6 +209,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the next token.
+    #[expect(clippy::should_implement_trait, reason = "the end of the input is an error here, unlike in an iterator")]
     pub fn next(&mut self) -> Result<Token<'a>, Problem> {
         let all = self.0;
         let tag = self.u8()?;
@@ -373,6 +407,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    /// Reads the header of a tuple, and returns the number of items. Fails for any other term.
     pub fn tuple(&mut self) -> Result<usize, Problem> {
         match self.next()? {
             Token::Tuple(items) => Ok(items),
@@ -380,6 +415,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Reads an integer that fits in a `u64`. Fails for any other term.
     pub fn unsigned(&mut self) -> Result<u64, Problem> {
         let number = match self.next()? {
             Token::Integer(number) => u64::try_from(number).ok(),

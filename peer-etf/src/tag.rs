@@ -14,6 +14,7 @@ pub(super) const ATOM: u8 = 100;
 pub(super) const REFERENCE: u8 = 101;
 pub(super) const PORT: u8 = 102;
 pub(super) const PID: u8 = 103;
+/// The tag of a tuple with at most 255 items.
 pub const SMALL_TUPLE: u8 = 104;
 pub(super) const LARGE_TUPLE: u8 = 105;
 pub(super) const NIL: u8 = 106;
@@ -23,6 +24,7 @@ pub(super) const BINARY: u8 = 109;
 pub(super) const SMALL_BIG: u8 = 110;
 pub(super) const LARGE_BIG: u8 = 111;
 pub(super) const NEW_FUNCTION: u8 = 112;
+/// The tag of a function that is given by its module, name and arity.
 pub const EXPORT: u8 = 113;
 pub(super) const NEW_REFERENCE: u8 = 114;
 pub(super) const SMALL_ATOM: u8 = 115;

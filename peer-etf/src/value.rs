@@ -28,6 +28,7 @@ impl Atom {
         Self(name.into())
     }
 
+    /// Creates an atom in a constant expression.
     #[doc(hidden)]
     pub const fn constant(name: &'static str) -> Self {
         Self(Cow::Borrowed(name))
@@ -78,7 +79,7 @@ impl Charlist {
 
 /// A wrapper for values that are sent to Elixir: each `None` inside is encoded as `nil` instead of `undefined`.
 ///
-/// [`Erlang::none_as_nil`](crate::erlang::Erlang::none_as_nil) does this for everything that a test sends to a peer.
+/// `Erlang::none_as_nil` does this for everything that a test sends to a peer.
 ///
 /// ```
 /// use peer::erlang::{NoneAsNil, Term};
@@ -102,10 +103,13 @@ pub struct NoneAsNil<T>(pub T);
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Pid {
+    /// The node on which the process runs.
     #[doc(hidden)]
     pub node: Atom,
+    /// The number of the process on its node.
     #[doc(hidden)]
     pub id: u32,
+    /// The second part of the process number, which extends `id`.
     #[doc(hidden)]
     pub serial: u32,
     /// The creation number of the node, which changes each time the node starts.
@@ -131,10 +135,13 @@ impl Pid {
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Reference {
+    /// The node that created the reference.
     #[doc(hidden)]
     pub node: Atom,
+    /// The creation number of the node, which changes each time the node starts.
     #[doc(hidden)]
     pub creation: u32,
+    /// The numbers that distinguish the reference from all others of its node.
     #[doc(hidden)]
     pub numbers: Vec<u32>,
 }
@@ -333,6 +340,7 @@ impl Term {
 }
 
 impl Pid {
+    /// Appends the encoded pid without the version byte.
     #[doc(hidden)]
     pub fn append(&self, out: &mut Vec<u8>) {
         writer::pid(out, self.node.as_str(), [self.id, self.serial, self.creation]);
@@ -340,6 +348,7 @@ impl Pid {
 }
 
 impl Reference {
+    /// Appends the encoded reference without the version byte.
     #[doc(hidden)]
     pub fn append(&self, out: &mut Vec<u8>) {
         writer::reference(out, self.node.as_str(), self.creation, &self.numbers);

@@ -44,6 +44,7 @@ pub fn list(out: &mut Vec<u8>, items: usize) {
     long(out, tag::LIST, items);
 }
 
+/// Appends the empty list, which is also the tail of a proper list.
 pub fn nil(out: &mut Vec<u8>) {
     out.push(tag::NIL);
 }
@@ -59,6 +60,7 @@ pub(super) fn record(out: &mut Vec<u8>, fields: usize, is_exported: bool) {
     out.push(is_exported.into());
 }
 
+/// Appends a binary.
 pub fn binary(out: &mut Vec<u8>, bytes: &[u8]) {
     long(out, tag::BINARY, bytes.len());
     buffers::extend(out, bytes);
@@ -73,6 +75,7 @@ pub(crate) fn text(out: &mut Vec<u8>, text: &str) {
     nil(out);
 }
 
+/// Appends an integer in its shortest encoding.
 pub fn integer(out: &mut Vec<u8>, number: i128) {
     if let Ok(byte) = u8::try_from(number) {
         out.extend([tag::SMALL_INTEGER, byte]);
