@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::operation::Operation;
 
-/// The consistency rules that a [`History`](super::History) is checked against. To write your own, implement
-/// [`Model`](super::Model).
+/// The consistency rules that a `History` is checked against. To write your own, implement [`Model`](super::Model).
 ///
 /// ```no_run
 /// use peer::history::{Checker, History};
@@ -42,6 +41,7 @@ pub trait Checker: Sized + 'static {
     fn check(operations: &[&Op<Self>], budget: Budget) -> Finding;
 }
 
+/// An operation with the request and reply types of the checker `C`.
 pub type Op<C> = Operation<<C as Checker>::Input, <C as Checker>::Output>;
 
 /// The step, memory and time limits for checking one key.
@@ -55,15 +55,14 @@ pub struct Budget {
 /// The result of checking one key.
 #[derive(Debug)]
 pub enum Finding {
+    /// No reply is wrong.
     Valid,
     /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". The
     /// first clue refers to the wrong reply.
-    Invalid {
-        what: String,
-        clues: Vec<Clue>,
-    },
+    Invalid { what: String, clues: Vec<Clue> },
     /// The search used up its steps. A search with more steps may reach a result.
     OutOfSteps,
+    /// The check cannot reach a result. The text gives the reason and a remedy.
     Undecided(&'static str),
 }
 

@@ -59,6 +59,7 @@ fn shortened(text: &str) -> String {
     all[..LONGEST / 3].iter().chain(&['…']).chain(&all[all.len() - LONGEST * 2 / 3..]).collect()
 }
 
+/// Formats the start and end times of an operation in seconds, padded to line up in a table.
 pub fn times(begin: Duration, end: Duration) -> String {
     format!("{:>8.4}s to {:>7.4}s", begin.as_secs_f64(), end.as_secs_f64())
 }

@@ -11,6 +11,7 @@ const VERSION: &[u8] = b"1\n";
 /// The maximum nesting depth of values. Deeper nesting could overflow the stack in an unoptimized build.
 const DEPTH: usize = 64;
 
+/// Returns the bytes of a saved history. Fails if [`decode`] would not return the same requests and replies.
 pub fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     let mut bytes = [MAGIC, VERSION].concat();
     rmp_serde::encode::write_named(&mut bytes, operations).map_err(Error::other)?;
@@ -26,6 +27,7 @@ pub fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Reads a saved history. Fails with [`ErrorKind::InvalidData`] if the bytes are not a valid history for `C`.
 pub fn decode<C: Checker>(bytes: &[u8]) -> Result<Vec<Op<C>>> {
     let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
     let rest =

@@ -1,10 +1,10 @@
 //! The history checkers of `peer`: linearizability for registers, key-value stores and your own models, and a check
-//! for lost set elements.
+//! for lost and invented set elements.
 //!
-//! This crate is pure. [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a
-//! counterexample. [`file`](mod@file) converts operations to and from the bytes of a saved history. Recording the
-//! operations of a running test is the job of `peer-runtime`. Use this crate only through `peer::history`: its own
-//! interface changes without notice.
+//! [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a counterexample.
+//! [`file`](mod@file) converts operations to and from the bytes of a saved history. This crate does no I/O, and reads
+//! the clock only to enforce the time limit of a check. Recording the operations of a running test is the job of
+//! `peer-runtime`. Use this crate only through `peer::history`: its own interface changes without notice.
 
 mod checker;
 mod explain;

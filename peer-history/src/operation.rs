@@ -8,17 +8,24 @@ use serde::{Deserialize, Serialize};
 /// A recorded operation. Its times are relative to the creation of the history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Operation<I, O> {
+    /// The rank of the client that sent the request.
     pub client: usize,
+    /// The key that the request refers to. Each key is checked separately.
     pub key: String,
+    /// The request.
     pub input: I,
+    /// When the client sent the request.
     pub begin: Duration,
     /// When the client got its reply or gave up. Equals `begin` while the client waits.
     pub end: Duration,
+    /// The reply, or the reason why there is none.
     pub outcome: Outcome<O>,
 }
 
+/// How an operation ended, as far as its client knows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Outcome<O> {
+    /// The operation succeeded with this reply.
     Ok(O),
     /// The operation had no effect. The string gives the reason.
     Fail(String),
@@ -27,6 +34,7 @@ pub enum Outcome<O> {
 }
 
 impl<I, O> Operation<I, O> {
+    /// Returns the reply, if the operation succeeded.
     pub(crate) fn output(&self) -> Option<&O> {
         match &self.outcome {
             Outcome::Ok(output) => Some(output),
@@ -34,10 +42,12 @@ impl<I, O> Operation<I, O> {
         }
     }
 
+    /// Whether the operation succeeded.
     pub fn is_ok(&self) -> bool {
         matches!(self.outcome, Outcome::Ok(_))
     }
 
+    /// Whether the operation is known to have had no effect.
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.outcome, Outcome::Fail(_))
     }

@@ -30,7 +30,7 @@ use super::search::{Machine, StateId};
 #[derive(Debug)]
 pub struct Registers<V>(PhantomData<V>);
 
-/// A request to one of the [`Registers`]. See [`Invocation`](super::Invocation) for an example.
+/// A request to one of the [`Registers`]. See `peer::history::Invocation` for an example.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RegisterInput<V> {
@@ -44,7 +44,7 @@ pub enum RegisterInput<V> {
     CompareAndSet(Option<V>, V),
 }
 
-/// The reply to a [`RegisterInput`]. See [`Invocation`](super::Invocation) for an example.
+/// The reply to a [`RegisterInput`]. See `peer::history::Invocation` for an example.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RegisterOutput<V> {

@@ -48,11 +48,15 @@ impl Verdict {
 /// The time and the memory that the check of one history may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
+    /// The time for all keys together.
     pub time: Duration,
+    /// The estimated memory for the search of one key, in bytes.
     pub bytes: usize,
 }
 
 /// Returns the verdict and its counterexample. `offset` is added to all times shown in them.
+///
+/// The operations must be sorted by start time. The counterexample is empty unless the verdict is `Invalid`.
 pub fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration) -> (Verdict, Vec<Span>) {
     let deadline = Deadline::after(limits.time);
     // Search the keys in turns, so that a key that is slow to check cannot hide a wrong reply on another key.
