@@ -16,6 +16,8 @@ mod operation;
 mod registers;
 mod search;
 mod set;
+#[cfg(test)]
+mod tests;
 mod verdict;
 
 pub use checker::{Checker, Op};
