@@ -1,83 +1,122 @@
-//! Stubs for builds without the `stacks` feature. They report nothing.
+//! Stand-ins for builds that cannot inspect processes. They have the interface of `traced`, and report nothing.
 
 use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::node_id::NodeId;
+use peer_base::os::crash_notice::CrashNotice;
+use peer_base::os::stack_copy::ProcessCopy;
 
 use super::hang::Hang;
 use super::view::{Functions, NodeStacks};
-use crate::os::crash_notice::CrashNotice;
-use crate::os::stack_copy::ProcessCopy;
 
-#[derive(Clone, Default)]
+/// A stand-in for the stacks of several nodes. It is always empty.
+#[derive(Clone, Debug, Default)]
 pub struct Stacks;
 
 impl Stacks {
+    /// Returns an empty value without sampling the nodes.
     pub fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         Self
     }
 
+    /// Returns no threads or tasks.
     pub fn nodes(&self) -> Vec<NodeStacks> {
         Vec::new()
     }
 
+    /// Returns `None`, because the build directory of a node is unknown.
     pub fn root(&self, _: &str) -> Option<&'static str> {
         None
     }
 
+    /// Returns `true`, because no node was sampled.
     pub fn is_empty(&self) -> bool {
         true
     }
 
+    /// Does nothing, because this build cannot read tasks.
     pub fn inspect(&self, _: Instant, _: bool, _: &Functions) {}
 
+    /// Returns no evidence of a hang.
     pub fn hang(&self) -> Hang {
         Hang::default()
     }
 
+    /// Returns no connections.
     pub fn connections(&self) -> &[super::view::Connection] {
         &[]
     }
 
+    /// Returns no running remote functions.
     pub fn running(&self, _: &Functions) -> Vec<(String, String, String)> {
         Vec::new()
     }
 
+    /// Returns an empty text.
     pub fn text(&self) -> String {
         String::new()
     }
 }
 
-pub fn of_crash(_: u32, _: CrashNotice) -> Option<()> {
+/// A stand-in for the threads of a process at one moment. No function returns one.
+#[derive(Debug)]
+pub struct Sample(());
+
+/// Returns `None`, because this build cannot copy the stack of a crashing thread.
+pub fn of_crash(_: u32, _: CrashNotice) -> Option<Sample> {
     None
 }
 
-pub fn describe((): &()) -> CrashReport {
+/// Returns an empty crash report.
+pub fn describe(_: &Sample) -> CrashReport {
     CrashReport::default()
 }
 
-#[derive(Clone, Copy, Debug)]
-pub struct OwnThread;
+/// A stand-in for a copy of the calling thread's stack.
+#[derive(Debug)]
+pub struct OwnStack;
 
-impl OwnThread {
-    pub fn current() -> Self {
+impl OwnStack {
+    /// Returns a value without copying the stack.
+    pub fn take() -> Self {
         Self
     }
 
+    /// Returns `None`, because the source location is unknown.
     pub fn path(self) -> Option<String> {
         None
     }
 }
 
+/// A stand-in for a thread of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnThread;
+
+impl OwnThread {
+    /// Returns a value that stands for the calling thread.
+    pub fn current() -> Self {
+        Self
+    }
+
+    /// Returns `None`, because the source location is unknown.
+    pub fn path(self) -> Option<String> {
+        None
+    }
+}
+
+/// A stand-in for the watch on the connections to the nodes of one test.
+#[derive(Debug)]
 pub struct Watch;
 
 impl Watch {
-    pub fn start(_: impl Fn() -> Vec<u32>) -> Self {
+    /// Returns a watch that samples nothing.
+    pub fn start(_: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
         Self
     }
 }
 
+/// Returns `None`, because the source location of the main thread is unknown.
 pub fn place_of_main(_: u32) -> Option<String> {
     None
 }

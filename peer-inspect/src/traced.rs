@@ -33,14 +33,14 @@ mod unanswered;
 mod units;
 mod unwind;
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(crate) use handler::Handler;
-pub(crate) use handler::{InHandler, in_handler};
+pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 use progress::Baseline;
-pub(crate) use sample::Sample;
+pub use sample::Sample;
 use sampled::{Node, Sampled};
 pub use unanswered::Watch;
 
@@ -64,9 +64,16 @@ const TASK_SCAN: Duration = Duration::from_secs(6);
 #[derive(Clone, Default)]
 pub struct Stacks(Arc<Sampled>);
 
+impl fmt::Debug for Stacks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stacks").field("nodes", &self.0.nodes.len()).finish_non_exhaustive()
+    }
+}
+
 impl Stacks {
-    /// Samples the processes of these nodes, which have a pid if they run on this machine. For one that does not, or that
-    /// the kernel refuses to trace, `ask` returns the copy that the node has made of itself. Leaves out the nodes that do not answer either.
+    /// Samples the processes of these nodes. A node has a pid if it runs on this machine. If a node has no pid, or the
+    /// kernel refuses to trace it, `ask` is called with the node's name to get a copy that the node makes of itself.
+    /// A node is left out if `ask` returns `None` for it.
     pub fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
@@ -117,6 +124,7 @@ impl Stacks {
         Some(module::executable(&self.0.nodes.iter().find(|it| *it.id.name == *node)?.sample)?.0.root())
     }
 
+    /// Whether no node was sampled.
     pub fn is_empty(&self) -> bool {
         self.0.nodes.is_empty()
     }
@@ -148,7 +156,14 @@ pub fn place_of_main(pid: u32) -> Option<String> {
 /// A copy of the stack of the thread that created this value.
 pub struct OwnStack(Option<ThreadSample>);
 
+impl fmt::Debug for OwnStack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OwnStack").field("is_copied", &self.0.is_some()).finish_non_exhaustive()
+    }
+}
+
 impl OwnStack {
+    /// Copies the stack of the calling thread.
     pub fn take() -> Self {
         Self(os::copy_own_stack())
     }
@@ -164,6 +179,7 @@ impl OwnStack {
 pub struct OwnThread(u32);
 
 impl OwnThread {
+    /// Returns the calling thread.
     pub fn current() -> Self {
         Self(os::thread_id())
     }

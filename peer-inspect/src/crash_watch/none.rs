@@ -3,37 +3,44 @@
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
 
-use super::tracing::Tracing;
-use super::tracing::{Condition, Look};
+use super::tracing::{Condition, Look, Tracing};
 
+/// A stand-in for the crash watch of a process. It detects nothing.
 #[derive(Debug)]
 pub struct CrashWatch;
 
 impl CrashWatch {
+    /// Returns a watch that leaves the process alone.
     pub fn begin(_: u32, _: Tracing) -> Self {
         Self
     }
 
+    /// Returns `false`, because there is no tracer.
     pub fn is_traced(&self) -> bool {
         false
     }
 
+    /// Returns `false`, because only a tracer reports that a signal has stopped the process.
     pub fn is_stopped(&self) -> bool {
         false
     }
 
+    /// Returns `false`, because only a tracer sees that the process is ending abnormally.
     pub fn is_fatal(&self) -> bool {
         false
     }
 
+    /// Returns `Healthy` without examining the process.
     pub fn look_for_handler(&self, _: Look) -> Condition {
         Condition::Healthy
     }
 
+    /// Returns `None`, because no tracer can have changed the behaviour of the process.
     pub fn remark(&self) -> Option<String> {
         None
     }
 
+    /// Returns `None`, because the crash location is unknown.
     pub async fn report(&self, _: &Reason) -> Option<CrashReport> {
         None
     }
