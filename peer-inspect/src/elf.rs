@@ -1,5 +1,6 @@
 //! Inspects the sections of an ELF executable without running it.
 
+use std::fmt;
 use std::fs::File;
 use std::path::Path;
 
@@ -10,6 +11,12 @@ use object::{NativeEndian, ReadCache};
 /// An executable. Only the parts that are asked for are read.
 pub struct Elf(ReadCache<File>);
 
+impl fmt::Debug for Elf {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Elf").finish_non_exhaustive()
+    }
+}
+
 impl Elf {
     /// Opens an executable by its path, or by a name that is looked up in `PATH`.
     pub fn open(program: &Path) -> Option<Self> {
@@ -18,6 +25,7 @@ impl Elf {
         Some(Self(ReadCache::new(File::open(path).ok()?)))
     }
 
+    /// Whether the executable has a section with this name. Returns `false` if it is not a 64-bit ELF file.
     pub fn has(&self, section: &str) -> bool {
         self.section(section).is_some()
     }

@@ -1,5 +1,4 @@
 //! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
-#![cfg_attr(not(stacks), expect(dead_code, reason = "nothing is found without the feature `stacks`"))]
 
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use peer_base::diag::trace::Trace;
 pub struct Hang {
     /// The nodes that a signal has stopped.
     pub stopped: Vec<NodeId>,
+    /// The wait cycles, which are possible deadlocks.
     pub cycles: Vec<Cycle>,
     /// Wait chains that start at a thread or task that spins or blocks its runtime.
     pub stalls: Vec<Chain>,
@@ -20,12 +20,14 @@ pub struct Hang {
     pub calls: Vec<(String, Chain)>,
     /// Wait chains that start at a thread or task in a kind of wait that is normally brief in a healthy server.
     pub suspects: Vec<Chain>,
+    /// The kinds of thread or task that one node has fewer of than the other nodes.
     pub missing: Vec<Missing>,
 }
 
 /// A wait cycle: threads and tasks that each wait for the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cycle {
+    /// The threads and tasks in the cycle.
     pub members: Vec<Party>,
     /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer queued on an `RwLock`
     /// blocks the lock's readers.
@@ -39,8 +41,10 @@ pub struct Cycle {
     pub age: Option<Duration>,
 }
 
+/// An event that could end a wait in a cycle, so that the cycle may not be a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WayOut {
+    /// The wait has a timeout.
     Timer,
     /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a permit that no task
     /// holds.
@@ -50,11 +54,14 @@ pub enum WayOut {
 /// A request on a TCP connection that a node has not answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
+    /// The node that has not answered.
     pub node: NodeId,
+    /// The node's port.
     pub port: u16,
     /// How long the request was observed to be unanswered. `None` if only the server's end of the connection shows the
     /// request.
     pub waited: Option<Duration>,
+    /// The wait chain that holds up the answer.
     pub chain: Chain,
     /// If the chain appears only in heap copies, how long before the failure they were taken. `None` if the chain still
     /// exists.
@@ -64,13 +71,16 @@ pub struct Request {
 /// A wait chain: a sequence of threads and tasks in which each waits for the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Chain {
+    /// The threads and tasks, starting with the one that waits for all others.
     pub parties: Vec<Party>,
+    /// What the last party is waiting for.
     pub end: End,
 }
 
 /// What the last party in a chain is waiting for, as far as that is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum End {
+    /// Nothing more is known.
     #[default]
     Unknown,
     /// The last party waits for an earlier party in the same chain.
@@ -93,26 +103,35 @@ pub enum End {
 /// A thread or a task in a chain or a cycle.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Party {
+    /// The node in which the thread or task runs.
     pub node: NodeId,
+    /// Whether the party is a thread. Otherwise it is an async task.
     pub is_thread: bool,
+    /// Where the party is in the user's code.
     pub trace: Trace,
+    /// What the party was observed to do.
     pub state: Activity,
     /// How the previous party in the chain depends on this party.
     pub link: Option<Link>,
 }
 
+/// What a thread or task was observed to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
+    /// The party uses the processor without making progress.
     Spins,
+    /// The party blocks a thread of an async runtime, so that the thread cannot run other tasks.
     BlocksRuntime,
     /// The party made no observed progress. The kind is `None` if it waits for several things, or for something
     /// unknown.
     Waits(Option<WaitKind>),
     /// The party made no progress, although messages are queued in its channel.
     LeavesMessages,
+    /// The party made progress while it was observed.
     Moves,
 }
 
+/// How a party in a chain depends on the next party.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Link {
     /// This party holds the resource that the previous party's wait needs.
@@ -125,22 +144,32 @@ pub enum Link {
     Listener,
 }
 
+/// What a thread or task waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WaitKind {
+    /// A mutex or a read-write lock.
     Lock,
+    /// Free capacity in a bounded channel.
     FullChannel,
+    /// A permit of a semaphore.
     Permit,
+    /// The value of a one-shot channel.
     Reply,
+    /// The end of another thread or task.
     Join,
     /// A wait for any task in a `JoinSet`.
     JoinAny,
     /// A `Notify`, a condition variable or a barrier.
     Event,
+    /// The next message of a channel.
     Message,
+    /// A socket or another file descriptor.
     Io,
+    /// The expiry of a timer.
     Timer,
 }
 
+#[cfg(stacks)]
 impl WaitKind {
     /// Returns whether this kind of wait is typical of an idle server.
     pub(crate) fn is_idle(self) -> bool {
@@ -156,6 +185,7 @@ impl WaitKind {
 /// A kind of thread or task that one node has fewer of than all other nodes that run the same executable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
+    /// The node that has fewer of these threads or tasks.
     pub node: NodeId,
     /// The count on this node, and the count on each of the other nodes.
     pub counts: [usize; 2],
@@ -164,6 +194,7 @@ pub struct Missing {
 }
 
 impl Party {
+    /// Returns `thread` or `task`.
     pub fn kind(&self) -> &'static str {
         if self.is_thread { "thread" } else { "task" }
     }

@@ -8,6 +8,7 @@ use peer_base::diag::stack_frame::StackFrame;
 /// The threads and tasks of one node.
 #[derive(Clone, Debug)]
 pub struct NodeStacks {
+    /// The name of the node.
     pub node: String,
     /// The groups of threads and tasks, with suspects first.
     pub stacks: Vec<Stack>,
@@ -24,6 +25,7 @@ pub struct NodeStacks {
 pub struct Stack {
     /// `thread` or `task`.
     pub kind: &'static str,
+    /// How many threads or tasks have these frames.
     pub count: usize,
     /// Why these threads or tasks are suspects, such as `waits for a lock`. Empty if they are idle.
     pub evidence: Vec<&'static str>,
@@ -33,6 +35,7 @@ pub struct Stack {
 }
 
 /// The remote functions that a node may be running for its origin.
+#[derive(Debug)]
 pub struct Functions {
     /// The paths of all remote functions.
     pub remote: Vec<String>,
@@ -43,7 +46,9 @@ pub struct Functions {
 /// The observed state of a TCP connection from this process to a node.
 #[derive(Clone, Debug)]
 pub struct Connection {
+    /// The node at the other end of the connection.
     pub node: NodeId,
+    /// The node's port.
     pub port: u16,
     /// When the connection was first seen, and when it was last seen.
     pub seen: [Instant; 2],

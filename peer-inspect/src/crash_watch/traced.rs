@@ -22,6 +22,7 @@ use crate::os::tracer::{Difference, Tracer};
 use crate::os::{self, Stop, StopCause};
 use crate::traced::{Handler, InHandler};
 
+/// Watches one process for a crash, and finds the source location of the crash.
 pub struct CrashWatch {
     pid: u32,
     may_trace: bool,
@@ -31,6 +32,7 @@ pub struct CrashWatch {
 }
 
 impl CrashWatch {
+    /// Starts watching the process. With [`Tracing::Lasting`], this also tries to attach a tracer.
     pub fn begin(pid: u32, tracing: Tracing) -> Self {
         let observed = Arc::<Mutex<Observed>>::default();
         let shared = Arc::clone(&observed);
@@ -42,6 +44,7 @@ impl CrashWatch {
         Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, looks: Mutex::default() }
     }
 
+    /// Whether a tracer was attached when the watch began.
     pub fn is_traced(&self) -> bool {
         self.tracer.is_some()
     }

@@ -11,6 +11,7 @@ pub enum Tracing {
     Lasting,
     /// Trace only temporarily, to examine a thread that may be in a crash handler.
     OnSuspicion,
+    /// Never trace the process.
     Never,
 }
 
@@ -27,6 +28,7 @@ pub enum Look {
 /// Whether a process that has no exit status yet is healthy, crashing or exiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
+    /// There is no sign of a crash.
     Healthy,
     /// There is a sign of a crash, but no proof.
     Suspect,
@@ -45,6 +47,7 @@ pub fn is_traceable(program: &Path) -> bool {
     })
 }
 
+/// Returns `false`, because this build cannot trace processes.
 #[cfg(not(stacks))]
 pub fn is_traceable(_: &Path) -> bool {
     false

@@ -1,5 +1,6 @@
 //! Copies the stacks of a process.
 
+use std::fmt;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -46,6 +47,15 @@ pub(super) fn of_all(pids: &[Option<u32>]) -> Vec<Option<Sample>> {
     let take = |pid: u32| thread::Builder::new().name("peer-stacks".to_owned()).spawn(move || Sample::traced(pid)).ok();
     let threads: Vec<_> = pids.iter().map(|pid| pid.and_then(take)).collect();
     threads.into_iter().map(|thread| thread?.join().ok()?.ok()).collect()
+}
+
+impl fmt::Debug for Sample {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sample")
+            .field("executable", &self.executable.0)
+            .field("threads", &self.threads.len())
+            .finish_non_exhaustive()
+    }
 }
 
 impl Sample {

@@ -4,6 +4,7 @@
 //! takes snapshots of the nodes while a request from the test is still unanswered. Only a failed test reads the
 //! snapshots.
 
+use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -36,6 +37,12 @@ static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 pub struct Watch {
     task: Option<tokio::task::JoinHandle<()>>,
     _looks: Arc<Mutex<Looks>>,
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("is_on", &self.task.is_some()).finish_non_exhaustive()
+    }
 }
 
 impl Watch {

@@ -85,7 +85,7 @@ impl Plans {
 
     /// Returns whether `task` is the plan of a task that runs a remote function.
     pub(super) fn is_call(&mut self, task: &Plan) -> bool {
-        own_code::mentions(&self.types.get(task.of).name, library::START_CALL)
+        own_code::mentions(self.types.get(task.of).name, library::START_CALL)
     }
 
     /// Returns the plan for the trait objects whose vtable is at this file address.
