@@ -58,6 +58,7 @@ mod state_machine;
 mod stopping;
 mod timeline;
 
+pub use self::peer::Peer;
 pub(crate) use backtraces::attach;
 pub use boot::Start;
 pub(crate) use boot::start;
@@ -72,7 +73,6 @@ pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line::Line;
 pub use line_wait::{LinePattern, LineWait};
-pub use peer::Peer;
 pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
 #[cfg(feature = "harness")]
