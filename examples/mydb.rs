@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use peer::erlang::{Atom, Class, own_node, raise};
-use peer::remote;
+use peer_node::erlang::{Atom, Class, own_node, raise};
+use peer_node::remote;
 
 static ROWS: Mutex<BTreeMap<String, i64>> = Mutex::new(BTreeMap::new());
 
@@ -30,7 +30,7 @@ fn divide(key: String, count: i64) -> i64 {
 }
 
 fn main() {
-    let _node = peer::node::enter(); // does nothing unless a test started this process
+    let _node = peer_node::enter(); // does nothing unless a test started this process
     println!("mydb serves {:?}", std::env::args().skip(1).collect::<Vec<_>>());
     loop {
         std::thread::park(); // a server would serve its clients here

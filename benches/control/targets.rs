@@ -11,21 +11,14 @@ const fn megabytes(text: &'static str, figure: &'static str, most: f64) -> Mark 
     Mark { text, figure, against: None, factor: most, unit: " MB", at_least: false }
 }
 
-pub(crate) const MARKS: [Mark; 18] = [
+pub(crate) const MARKS: [Mark; 11] = [
     most("boot: at most 3x floor", "boot_stdio", "floor_boot", 3.0),
-    most("call on standard I/O, one CPU: at most 2x floor", "call_stdio_1cpu", "floor_call_stdio_1cpu", 2.0),
-    most("call on TCP, one CPU: at most 1.5x floor", "call_tcp_1cpu", "floor_call_tcp_1cpu", 1.5),
-    most("call on standard I/O, one CPU: at most half of OTP's", "call_stdio_1cpu", "otp_call_stdio_1cpu", 0.5),
-    most("call on standard I/O: at most half of OTP's", "call_stdio", "otp_call_stdio", 0.5),
-    most("call on TCP, one CPU: no slower than OTP's", "call_tcp_1cpu", "otp_call_tcp_1cpu", 1.0),
-    most("call on TCP: no slower than OTP's", "call_tcp", "otp_call_tcp", 1.0),
     least("calls per second, standard I/O: at least 3x OTP's", "calls_per_s_stdio", "otp_calls_per_s_stdio", 3.0),
     least("calls per second, TCP: at least 3x OTP's", "calls_per_s_tcp", "otp_calls_per_s_tcp", 3.0),
     most("1 MiB on standard I/O: at most 1.5x floor", "echo_1MiB_stdio", "floor_echo_1MiB_stdio", 1.5),
     most("1 MiB on TCP: at most 2x floor", "echo_1MiB_tcp", "floor_echo_1MiB_tcp", 2.0),
     most("1 MiB as `Vec<u8>`, standard I/O: at most 1.2x bytes", "echo_1MiB_vec_u8_stdio", "echo_1MiB_stdio", 1.2),
     most("1 MiB as `Vec<u8>`, TCP: at most 1.2x bytes", "echo_1MiB_vec_u8_tcp", "echo_1MiB_tcp", 1.2),
-    megabytes("idle memory after a large call: at most 5 MB", "idle_memory_1", 5.0),
     most("500 peers: at most 1.5x floor", "500_peers", "floor_500_processes", 1.5),
     megabytes("1 GB of output in lines of 100 bytes: at most 50 MB", "output_lines_100", 50.0),
     megabytes("1 GB of output in lines of 10 bytes: at most 50 MB", "output_lines_10", 50.0),

@@ -19,7 +19,7 @@ struct Jobs {
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let node = peer::node::enter_booting();
+    let node = peer_node::enter_booting();
     servers::fill_heap();
     std::panic::set_hook(Box::new(|_| eprintln!("internal error")));
     let ((scheduler, requests), (workers, jobs)) = (mpsc::channel(8), mpsc::channel(8));
