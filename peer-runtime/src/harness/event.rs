@@ -24,6 +24,7 @@ pub(crate) enum UnitKind {
 
 /// A running attempt of a test or a hook.
 #[derive(Debug)]
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
 pub(crate) struct Running {
     /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
     pub(crate) name: String,
@@ -87,6 +88,7 @@ pub(crate) enum Note {
     /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
     Blocked(Blocked),
     /// SIGINT and SIGTERM cannot be watched.
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
     SignalsNotWatched(String),
     /// A progress message from a long operation, such as shrinking.
     #[cfg_attr(not(feature = "faults"), expect(dead_code, reason = "nothing is shrunk"))]
@@ -127,6 +129,7 @@ impl Summary {
 }
 
 /// Something that happens in a run.
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows every event"))]
 pub(crate) enum Event {
     /// The run starts. `tests` is the number of tests, each of which may run several times.
     RunStarted { tests: usize, seed: Option<u64>, slots: u32 },

@@ -52,8 +52,13 @@ pub(crate) struct AttemptOutcome {
     /// Whether the network traffic report has already been added to the comments and attachments.
     pub(crate) has_network_report: bool,
     /// The operations that show why a history is invalid.
+    #[cfg_attr(
+        not(any(feature = "faults", feature = "harness")),
+        allow(dead_code, reason = "there are no histories and no bundles")
+    )]
     pub(crate) counterexample: Vec<Span>,
     /// The information for replaying the fault schedule, if a nemesis ran.
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(crate) replay: Option<Replay>,
     /// Further files for the bundle.
     pub(crate) attachments: Vec<Attachment>,

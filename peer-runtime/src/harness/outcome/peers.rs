@@ -72,6 +72,7 @@ impl Peers {
 
     /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds where async functions
     /// are waiting.
+    #[cfg(feature = "harness")]
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
         peers.stacks.inspect(Instant::now(), false, &peers.functions());

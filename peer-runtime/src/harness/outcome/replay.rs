@@ -1,7 +1,9 @@
 //! How to run a failed test again with the schedule in its bundle.
 
+#[cfg(feature = "harness")]
 use std::path::Path;
 
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
 pub(crate) struct Replay {
     /// The file name of the fault schedule in the bundle.
     pub(crate) file: &'static str,
@@ -10,6 +12,7 @@ pub(crate) struct Replay {
     pub(crate) can_shrink: bool,
 }
 
+#[cfg(feature = "harness")]
 impl Replay {
     /// The replay instructions that the report prints.
     pub(crate) fn text(&self, bundle: &Path) -> String {

@@ -32,9 +32,11 @@ static ENDED: AtomicI32 = AtomicI32::new(RUNNING);
 const RUNNING: c_int = -1;
 
 /// Guards a run until [`end`](Self::end). Until then, `exit` prints the results so far and fails the run.
+#[cfg(feature = "harness")]
 #[derive(Debug)]
 pub(crate) struct ExitGuard(());
 
+#[cfg(feature = "harness")]
 impl ExitGuard {
     /// Guards the run that sends its events to `sink`. Must be called only once.
     pub(crate) fn arm(sink: EventSink) -> Self {

@@ -9,6 +9,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use tokio::sync::watch;
 
+#[cfg(feature = "harness")]
 use crate::process::client;
 
 type Callback = Box<dyn Fn() + Send + Sync>;
@@ -45,6 +46,7 @@ impl Drop for Subscription {
 
 impl Cancel {
     /// Interrupts the run. Must be called only once.
+    #[cfg(feature = "harness")]
     pub(crate) fn interrupt(&self) {
         client::interrupted();
         let callbacks = self.0.callbacks.lock();

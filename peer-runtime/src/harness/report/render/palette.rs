@@ -6,6 +6,7 @@ use std::fmt::Display;
 use anstyle::{AnsiColor, Style};
 use peer_base::util::sanitize;
 
+#[cfg(feature = "harness")]
 use crate::harness::outcome::Verdict;
 
 /// The colors that are assigned to nodes in rotation. No other text uses these colors.
@@ -39,31 +40,12 @@ impl Palette {
         }
     }
 
-    pub(crate) fn bold(self, text: impl Display) -> String {
-        self.paint(Style::new().bold(), text)
-    }
-
     pub(crate) fn dim(self, text: impl Display) -> String {
         self.paint(Style::new().dimmed(), text)
     }
 
-    pub(crate) fn good(self, text: impl Display) -> String {
-        self.paint(AnsiColor::Green.on_default(), text)
-    }
-
     pub(crate) fn bad(self, text: impl Display) -> String {
         self.paint(AnsiColor::Red.on_default(), text)
-    }
-
-    /// Paints text in the color of a verdict.
-    pub(crate) fn verdict(self, verdict: &Verdict, text: impl Display) -> String {
-        match verdict {
-            Verdict::Passed => self.good(text),
-            Verdict::Flaky { .. } | Verdict::Ignored(_) | Verdict::Skipped(_) => {
-                self.paint(AnsiColor::Yellow.on_default(), text)
-            }
-            _ => self.bad(text),
-        }
     }
 
     /// Paints text in the color of the node with this number.
@@ -75,6 +57,29 @@ impl Palette {
         match self {
             Self::Plain => text.to_string(),
             Self::Colored => format!("{style}{text}{style:#}"),
+        }
+    }
+}
+
+// For the reports of `peer::main!()`.
+#[cfg(feature = "harness")]
+impl Palette {
+    pub(crate) fn bold(self, text: impl Display) -> String {
+        self.paint(Style::new().bold(), text)
+    }
+
+    pub(crate) fn good(self, text: impl Display) -> String {
+        self.paint(AnsiColor::Green.on_default(), text)
+    }
+
+    /// Paints text in the color of a verdict.
+    pub(crate) fn verdict(self, verdict: &Verdict, text: impl Display) -> String {
+        match verdict {
+            Verdict::Passed => self.good(text),
+            Verdict::Flaky { .. } | Verdict::Ignored(_) | Verdict::Skipped(_) => {
+                self.paint(AnsiColor::Yellow.on_default(), text)
+            }
+            _ => self.bad(text),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Renders the result of a test or a hook once, for use by all report formats.
 
+#[cfg(feature = "harness")]
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -26,6 +27,7 @@ pub(crate) struct Rendered<'a> {
     /// The number of the last attempt, from 1.
     pub(crate) attempt: usize,
     /// The duration of the last attempt.
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
     pub(crate) took: Duration,
     /// What went wrong and where. For a flaky test, the first failure.
     pub(crate) cause: Option<String>,
@@ -40,6 +42,7 @@ pub(crate) struct Rendered<'a> {
 }
 
 /// A failed attempt that was retried.
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows every field"))]
 pub(crate) struct Earlier<'a> {
     pub(crate) verdict: Verdict,
     pub(crate) cause: String,
@@ -96,7 +99,11 @@ impl<'a> Rendered<'a> {
         let cause = self.cause.as_deref().unwrap_or_default();
         self.blocked.iter().fold(format!("{cause}\n"), |text, blocked| text + "  " + blocked + "\n")
     }
+}
 
+// For the reports of `peer::main!()`.
+#[cfg(feature = "harness")]
+impl<'a> Rendered<'a> {
     /// The attempts before the last one, indented by `indent` spaces.
     pub(crate) fn earlier_text(&self, indent: usize) -> String {
         let mut text = String::new();
