@@ -11,33 +11,40 @@ pub(crate) mod lane;
 #[cfg(feature = "faults")]
 pub(crate) mod network;
 mod nodes;
+#[cfg(feature = "test")]
 mod panics;
 mod peers;
 mod printed_panics;
 mod program;
 mod route;
+#[cfg(feature = "test")]
 mod settle;
+#[cfg(feature = "test")]
 mod stale;
+#[cfg(feature = "test")]
 mod survivors;
 #[cfg(feature = "test")]
 mod test_output;
 
-pub(crate) use console::{Line, LineKind, Show};
 pub use current::{Entered, free_port, priv_dir, scope, start, start_link};
-pub(crate) use current::{
-    barrier_gate, find_plain_tests, has_entered, has_peer_tests, mailboxes, mark_thread_of_test, note, root,
-};
-
+pub(crate) use current::{barrier_gate, has_peer_tests, mailboxes, note};
 pub use eventually::eventually;
-pub(crate) use handle::Attachment;
 pub use handle::Scope;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
-pub(crate) use panics::Panicked;
-pub(crate) use printed_panics::PrintedPanic;
-pub(crate) use program::{end_by_harness, let_harness_end};
 pub(crate) use route::send_to_peer;
-pub(crate) use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
-pub(crate) use stale::stale_handles;
-pub(crate) use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
+#[cfg(feature = "harness")]
+pub(crate) use settle::take_panic;
 #[cfg(feature = "test")]
 pub use test_output::{Printed, TestWriter, test_writer};
+#[cfg(feature = "test")]
+pub(crate) use {
+    console::{Line, LineKind, Show},
+    current::{find_plain_tests, has_entered, mark_thread_of_test, root},
+    handle::Attachment,
+    panics::Panicked,
+    printed_panics::PrintedPanic,
+    program::{end_by_harness, let_harness_end},
+    settle::{settle, settle_fully, settle_test, unknown_crash},
+    stale::stale_handles,
+    survivors::{UnlinkedExit, has_survivors, remaining_scopes},
+};

@@ -12,6 +12,7 @@ use peer_node::api::mailbox::Message;
 use crate::api::observation::Observations;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::caveat::Caveat;
+#[cfg(feature = "faults")]
 use crate::diag::fault_band::FaultBand;
 use crate::diag::leak::Leak;
 
@@ -34,6 +35,8 @@ pub(crate) enum PeerEvent<'a> {
     /// The peer sent this message. In a node, the event means that the origin sent the message to the node.
     Message(Message),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
+    #[cfg(feature = "faults")]
+    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "only a simulated disk sends it"))]
     Band(&'a FaultBand),
     /// The peer leaked a process. The leak is already noted on the peer's console.
     Leaked(Leak),

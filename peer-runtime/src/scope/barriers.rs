@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline};
+#[cfg(feature = "test")]
+use peer_base::util::timeouts;
+use peer_base::util::timeouts::Deadline;
 use peer_node::api::barrier::{Arrival, Broken, Members, Verdict, Who};
 use peer_node::diag::error::Break;
 
@@ -16,7 +18,9 @@ use crate::origin::{Incarnation, Snapshot};
 mod table;
 mod timeout_report;
 
-use table::{Answers, Meeting, Table, Timer, Wait, Waiting};
+#[cfg(feature = "test")]
+use table::Wait;
+use table::{Answers, Meeting, Table, Timer, Waiting};
 use timeout_report::TimeoutReport;
 
 static ALL: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
@@ -31,6 +35,7 @@ pub(crate) struct Barriers {
 }
 
 /// The participants that a barrier waits for, unless it counts arrivals with `parties`.
+#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness restricts the participants"))]
 enum Participants {
     NodesAndOrigin,
     Nodes,
@@ -56,40 +61,6 @@ impl Barriers {
         all.retain(|barriers| barriers.strong_count() > 0);
         all.push(Arc::downgrade(&barriers));
         barriers
-    }
-
-    /// Breaks all barriers, and refuses later arrivals.
-    pub(super) fn close(&self, why: &str) {
-        let mut table = self.table.lock();
-        table.closed.get_or_insert_with(|| why.to_owned());
-        let meetings = table.take_all();
-        drop(table);
-        break_all(meetings, &Broken::new(Break::Ended, why));
-    }
-
-    /// Excludes the origin from barriers that do not count their parties.
-    pub(crate) fn restrict_to_nodes(&self) {
-        *self.participants.lock() = Participants::Nodes;
-    }
-
-    /// Restricts the participants to the nodes with these names; `None` lifts the restriction.
-    pub(crate) fn restrict(&self, ranks: Option<Vec<String>>) {
-        *self.participants.lock() =
-            ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
-    }
-
-    /// Called when the test body of the rank `name` has finished. Breaks all current and future barriers that wait for
-    /// that rank.
-    pub(crate) fn rank_leaves(&self, name: &str, node: &str) {
-        let text = "the node has finished its test body and will not arrive";
-        let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };
-        let mut table = self.table.lock();
-        if let Participants::Ranks { left, .. } = &mut *self.participants.lock() {
-            left.get_or_insert_with(|| broken.clone());
-        }
-        let meetings = table.take_concerned(name);
-        drop(table);
-        break_all(meetings, &broken);
     }
 
     pub(super) fn origin_label(&self) -> &'static str {
@@ -210,6 +181,44 @@ impl Barriers {
         if meetings.iter().flat_map(|meeting| &meeting.waiting).any(|one| one.is_for_test) {
             observe();
         }
+        break_all(meetings, &broken);
+    }
+}
+
+// For the harness, which chooses the participants, ends the scope and reports the waits.
+#[cfg(feature = "test")]
+impl Barriers {
+    /// Breaks all barriers, and refuses later arrivals.
+    pub(super) fn close(&self, why: &str) {
+        let mut table = self.table.lock();
+        table.closed.get_or_insert_with(|| why.to_owned());
+        let meetings = table.take_all();
+        drop(table);
+        break_all(meetings, &Broken::new(Break::Ended, why));
+    }
+
+    /// Excludes the origin from barriers that do not count their parties.
+    pub(crate) fn restrict_to_nodes(&self) {
+        *self.participants.lock() = Participants::Nodes;
+    }
+
+    /// Restricts the participants to the nodes with these names; `None` lifts the restriction.
+    pub(crate) fn restrict(&self, ranks: Option<Vec<String>>) {
+        *self.participants.lock() =
+            ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
+    }
+
+    /// Called when the test body of the rank `name` has finished. Breaks all current and future barriers that wait for
+    /// that rank.
+    pub(crate) fn rank_leaves(&self, name: &str, node: &str) {
+        let text = "the node has finished its test body and will not arrive";
+        let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };
+        let mut table = self.table.lock();
+        if let Participants::Ranks { left, .. } = &mut *self.participants.lock() {
+            left.get_or_insert_with(|| broken.clone());
+        }
+        let meetings = table.take_concerned(name);
+        drop(table);
         break_all(meetings, &broken);
     }
 

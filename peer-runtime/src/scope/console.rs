@@ -10,7 +10,9 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
 
-use super::printed_panics::{PrintedPanic, PrintedPanics};
+#[cfg(feature = "test")]
+use super::printed_panics::PrintedPanic;
+use super::printed_panics::PrintedPanics;
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
 
@@ -51,6 +53,7 @@ pub(crate) enum LineKind {
 impl Line {
     /// Whether this crate wrote the line, and not the node's own code. `kind` cannot tell, because the notes that this
     /// crate prints inside a node arrive as ordinary output.
+    #[cfg(feature = "test")]
     pub(crate) fn is_note(&self) -> bool {
         self.text.starts_with(NOTE)
     }
@@ -77,6 +80,7 @@ enum Sink {
     /// Standard error of this program.
     Stderr,
     /// A callback, for a test that displays its output live.
+    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only a test has a callback"))]
     Show(Show),
     /// The log, which the report of a failed test shows.
     Log,
@@ -94,10 +98,6 @@ struct ConsoleState {
 impl Console {
     pub(super) fn of_program() -> Self {
         Self { sink: Sink::Stderr, ..Self::limited(LONGEST, KEPT) }
-    }
-
-    pub(super) fn of_test(show: Option<Show>) -> Self {
-        Self { sink: show.map_or(Sink::Log, Sink::Show), ..Self::limited(LONGEST, KEPT) }
     }
 
     /// Creates a console that splits lines after `longest` bytes (which must be at least 4), and keeps up to `kept`
@@ -163,52 +163,8 @@ impl Console {
         }
     }
 
-    pub(crate) fn flush(&self) {
-        let mut state = self.state.lock();
-        for (node, line) in std::mem::take(&mut state.partial) {
-            self.show(&mut state, &node, LineKind::Output, &line);
-        }
-    }
-
-    pub(super) fn since(&self) -> Instant {
-        self.since
-    }
-
-    /// Returns the panics that the nodes printed to this console.
-    pub(super) fn panics(&self) -> Vec<PrintedPanic> {
-        self.state.lock().panics.all()
-    }
-
     pub(super) fn is_live(&self) -> bool {
         matches!(self.sink, Sink::Show(_))
-    }
-
-    /// The logged lines, oldest first.
-    pub(crate) fn kept(&self) -> Vec<Line> {
-        let state = self.state.lock();
-        self.with_dropped(state.log.iter().cloned().collect(), state.log.dropped())
-    }
-
-    fn with_dropped(&self, mut lines: Vec<Line>, dropped: usize) -> Vec<Line> {
-        if dropped > 0 {
-            let at = lines.first().map_or(self.since.elapsed(), |oldest| oldest.at);
-            let text = format!("({dropped} earlier lines were dropped)");
-            lines.insert(0, Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note });
-        }
-        lines
-    }
-
-    /// Returns this console's logged lines, followed by the lines that `others` have logged since this console was
-    /// created. If `last` is true, also empties this console's log.
-    pub(super) fn kept_with<'a>(&self, others: impl IntoIterator<Item = &'a Self>, last: bool) -> Vec<Line> {
-        let taken = last.then(|| self.state.lock().log.take());
-        let mut lines = taken.map_or_else(|| self.kept(), |(lines, dropped)| self.with_dropped(lines, dropped));
-        for other in others {
-            let begun = self.since.saturating_duration_since(other.since);
-            let later = other.kept().into_iter().filter(|line| line.at >= begun);
-            lines.extend(later.map(|line| Line { at: line.at.saturating_sub(begun), ..line }));
-        }
-        lines
     }
 
     /// Returns the memory used by unfinished lines, in bytes.
@@ -237,5 +193,57 @@ impl Console {
                 state.log.push(line, bytes);
             }
         }
+    }
+}
+
+// For the scope of a test, whose report reads the log.
+#[cfg(feature = "test")]
+impl Console {
+    pub(super) fn of_test(show: Option<Show>) -> Self {
+        Self { sink: show.map_or(Sink::Log, Sink::Show), ..Self::limited(LONGEST, KEPT) }
+    }
+
+    pub(crate) fn flush(&self) {
+        let mut state = self.state.lock();
+        for (node, line) in std::mem::take(&mut state.partial) {
+            self.show(&mut state, &node, LineKind::Output, &line);
+        }
+    }
+
+    pub(super) fn since(&self) -> Instant {
+        self.since
+    }
+
+    /// Returns the panics that the nodes printed to this console.
+    pub(super) fn panics(&self) -> Vec<PrintedPanic> {
+        self.state.lock().panics.all()
+    }
+
+    /// The logged lines, oldest first.
+    pub(crate) fn kept(&self) -> Vec<Line> {
+        let state = self.state.lock();
+        self.with_dropped(state.log.iter().cloned().collect(), state.log.dropped())
+    }
+
+    fn with_dropped(&self, mut lines: Vec<Line>, dropped: usize) -> Vec<Line> {
+        if dropped > 0 {
+            let at = lines.first().map_or(self.since.elapsed(), |oldest| oldest.at);
+            let text = format!("({dropped} earlier lines were dropped)");
+            lines.insert(0, Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note });
+        }
+        lines
+    }
+
+    /// Returns this console's logged lines, followed by the lines that `others` have logged since this console was
+    /// created. If `last` is true, also empties this console's log.
+    pub(super) fn kept_with<'a>(&self, others: impl IntoIterator<Item = &'a Self>, last: bool) -> Vec<Line> {
+        let taken = last.then(|| self.state.lock().log.take());
+        let mut lines = taken.map_or_else(|| self.kept(), |(lines, dropped)| self.with_dropped(lines, dropped));
+        for other in others {
+            let begun = self.since.saturating_duration_since(other.since);
+            let later = other.kept().into_iter().filter(|line| line.at >= begun);
+            lines.extend(later.map(|line| Line { at: line.at.saturating_sub(begun), ..line }));
+        }
+        lines
     }
 }

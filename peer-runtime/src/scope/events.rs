@@ -11,7 +11,7 @@ use peer_node::diag::error::{Error, Operation};
 use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
-use super::{program, route, survivors};
+use super::{program, route};
 use crate::api::observation;
 use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
@@ -31,6 +31,7 @@ impl PeerEvents for Scope {
                     self.0.console.note(name, &why);
                 }
             }
+            #[cfg(feature = "faults")]
             PeerEvent::Band(band) => self.add_band(band),
             // A program reports leaks on its console only.
             PeerEvent::Leaked(leak) if self.is_test() => self.0.leaks.lock().push(leak),
@@ -120,8 +121,9 @@ impl Adopter for Scope {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
+        #[cfg(feature = "test")]
         if !linked || !self.is_test() {
-            survivors::register(self);
+            super::survivors::register(self);
         }
         Ok(())
     }

@@ -1,11 +1,13 @@
 //! The unexpected exits of a scope's peers, and the panics that callers received.
 
+#[cfg(feature = "test")]
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 
+#[cfg(feature = "test")]
 use super::printed_panics::PrintedPanic;
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
@@ -26,6 +28,7 @@ struct IncidentLog {
     /// The crashes of unlinked peers. These crashes do not fail a test.
     unlinked: Vec<Arc<UnexpectedExit>>,
     /// When the scope began to stop its peers.
+    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     ended: Option<Instant>,
     /// When the scope's test ended, and the peers that were already exiting at that time. Any other peer may exit
     /// merely because the test ended.
@@ -41,13 +44,6 @@ impl IncidentLog {
 }
 
 impl Incidents {
-    /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then.
-    pub(super) fn end(&self, since: Instant, ending: Vec<Arc<str>>) {
-        let mut state = self.0.lock();
-        state.ended.get_or_insert_with(Instant::now);
-        state.late.get_or_insert((since, ending));
-    }
-
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
         // Drop irrelevant exits before the list grows, because a test may crash its nodes thousands of times.
@@ -81,6 +77,17 @@ impl Incidents {
         if panics.len() < PANICS {
             panics.push((node.to_owned(), location.to_owned()));
         }
+    }
+}
+
+// For the end of a test's scope, and for its report.
+#[cfg(feature = "test")]
+impl Incidents {
+    /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then.
+    pub(super) fn end(&self, since: Instant, ending: Vec<Arc<str>>) {
+        let mut state = self.0.lock();
+        state.ended.get_or_insert_with(Instant::now);
+        state.late.get_or_insert((since, ending));
     }
 
     /// Removes from `panics` those that a caller received as an error, and those printed after the scope began to end.

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
-use peer_node::diag::panic::{Frames, Record};
+use peer_node::diag::panic::Frames;
+#[cfg(feature = "harness")]
+use peer_node::diag::panic::Record;
 
 use super::console::{Line, LineKind};
 use crate::util::bounded_log::BoundedLog;
@@ -31,11 +33,13 @@ pub(crate) struct Panicked {
 
 /// Holds the panics of a scope until they are reported.
 pub(crate) struct Panics {
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` records panics"))]
     since: Instant,
     state: Mutex<PanicLog>,
 }
 
 struct PanicLog {
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` records panics"))]
     count: usize,
     kept: BoundedLog<Panicked>,
     /// Set when the report is written. Later panics are printed.
@@ -50,6 +54,7 @@ impl Panics {
     }
 
     /// Records a panic. Returns false if the report has already been written.
+    #[cfg(feature = "harness")]
     pub(super) fn add(&self, record: &Record, is_printed: bool) -> bool {
         let thread = std::thread::current();
         let mut panicked = Panicked {

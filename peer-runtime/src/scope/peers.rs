@@ -7,8 +7,9 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use crate::origin::{Incarnation, Peer, Snapshot};
-use crate::process::host::HostLease;
+use crate::origin::{Incarnation, Peer};
+#[cfg(feature = "test")]
+use crate::{origin::Snapshot, process::host::HostLease};
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
@@ -40,6 +41,7 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
+#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only tests ask about survivors"))]
 pub(super) struct Process {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
@@ -65,11 +67,6 @@ impl Peers {
     pub(super) fn starting(self: &Arc<Self>) -> impl Send + use<> {
         self.starting.send_modify(|count| *count += 1);
         Starting(Arc::clone(self))
-    }
-
-    pub(super) async fn started(&self) {
-        // `wait_for` fails only if the sender is dropped, and `self` owns the sender.
-        let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
     }
 
     /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope may restart even
@@ -111,6 +108,26 @@ impl Peers {
         async move { if is_survivor { std::future::pending().await } else { io_thread::is_set(&mut has_ended).await } }
     }
 
+    /// The peers that survive the scope.
+    pub(super) fn survivors(&self) -> Vec<Process> {
+        self.entries.lock().iter().filter(|entry| entry.survives).map(PeerEntry::process).collect()
+    }
+
+    /// The nodes that can be called and are not down.
+    pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
+        let is_up = |peer: &Arc<Incarnation>| peer.identity.kind.dialect().is_some() && !peer.life.is_down();
+        self.entries.lock().iter().map(|entry| entry.peer.current()).filter(is_up).collect()
+    }
+}
+
+// For the end of a test's scope, and for its report.
+#[cfg(feature = "test")]
+impl Peers {
+    pub(super) async fn started(&self) {
+        // `wait_for` fails only if the sender is dropped, and `self` owns the sender.
+        let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
+    }
+
     /// Marks as survivors the linked peers that still have a handle outside the scope, and returns them.
     pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
@@ -125,11 +142,6 @@ impl Peers {
     /// The peers to which a handle exists outside the scope.
     pub(super) fn held(&self) -> Vec<Peer> {
         self.entries.lock().iter().filter(|entry| entry.is_held()).map(|entry| entry.peer.clone()).collect()
-    }
-
-    /// The peers that survive the scope.
-    pub(super) fn survivors(&self) -> Vec<Process> {
-        self.entries.lock().iter().filter(|entry| entry.survives).map(PeerEntry::process).collect()
     }
 
     pub(super) fn processes(&self) -> Vec<Process> {
@@ -190,11 +202,5 @@ impl Peers {
             }
             ending
         }
-    }
-
-    /// The nodes that can be called and are not down.
-    pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
-        let is_up = |peer: &Arc<Incarnation>| peer.identity.kind.dialect().is_some() && !peer.life.is_down();
-        self.entries.lock().iter().map(|entry| entry.peer.current()).filter(is_up).collect()
     }
 }

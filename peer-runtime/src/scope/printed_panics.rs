@@ -17,6 +17,7 @@ const LONGEST: usize = 300;
 /// A panic that a peer printed.
 #[derive(Clone, Debug)]
 pub(crate) struct PrintedPanic {
+    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     pub(crate) at: Instant,
     pub(crate) node: String,
     /// `file:line:column`.
@@ -53,6 +54,7 @@ impl PrintedPanics {
         }
     }
 
+    #[cfg(feature = "test")]
     pub(super) fn all(&self) -> Vec<PrintedPanic> {
         self.0.clone()
     }

@@ -1,0 +1,146 @@
+//! Ends the scope of a test: stops its peers, and releases its ports, its directory and its hosts.
+
+use std::io;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{Deadline, UNLIMITED};
+
+use super::Scope;
+use crate::origin::{self, Peer};
+use crate::process::host::HostLease;
+
+/// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
+/// shutdown policies.
+const SCOPE_END: Duration = Duration::from_secs(10);
+
+impl Scope {
+    /// Removes the scope's directory if the test `passed`, and returns its path if it is kept. Call this after the
+    /// peers have ended. The directory is never removed while surviving peers need it.
+    pub(crate) fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
+        let own = &self.0.resources.priv_dir;
+        if !self.is_needed() {
+            return self.clear_now(passed);
+        }
+        if !passed {
+            own.keep();
+        }
+        Ok(own.made().filter(|_| own.is_kept()))
+    }
+
+    /// Returns whether a peer that survives the scope is still running or can be restarted.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.0.peers.survivors().iter().any(|peer| peer.is_held || !peer.current.life.is_down())
+    }
+
+    /// Returns whether the scope may have files on other hosts.
+    pub(crate) fn has_other_hosts(&self) -> bool {
+        !self.0.peers.host_leases().is_empty()
+    }
+
+    /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
+    pub(crate) fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
+        self.0.resources.ports.give_back();
+        let own = &self.0.resources.priv_dir;
+        let leases = self.0.peers.host_leases();
+        // If no peer ran on another host, `plan` would only choose a directory name that is never used.
+        let here = if leases.is_empty() { None } else { own.plan() };
+        let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
+        let there: Vec<_> =
+            here.iter().flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps))).collect();
+        Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
+    }
+
+    /// Waits until all linked peers that have begun to exit are gone, so that the scope's incidents are complete.
+    pub(crate) async fn finish_crashes(&self) {
+        for peer in self.0.peers.ending().await {
+            peer.life.wait_gone().await;
+        }
+    }
+
+    /// Ends the scope: stops all linked peers according to their shutdown policies, and waits until they are gone. Any
+    /// other peers that are paused are resumed.
+    pub(crate) async fn end(&self, why: &str) {
+        self.end_before(why, Box::pin(std::future::pending())).await;
+    }
+
+    /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
+    pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
+        // Query the peers before taking the time. A peer that is already down is not queried, so its exit must not be
+        // dated after `since`.
+        let (ending, since) = (self.0.peers.ending(), Instant::now());
+        let ending = tokio::select! {
+            biased;
+            // A crash that has already begun was not caused by the end of the scope.
+            ending = ending => ending,
+            () = &mut too_late => {
+                too_late = Box::pin(std::future::ready(()));
+                Vec::new()
+            }
+        };
+        // The end of the scope also does not cause the crash of a peer that survives the scope.
+        let innocent = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
+        self.0.incidents.end(since, innocent.map(|peer| Arc::clone(&peer.identity.name)).collect());
+        // If the scope is ended more than once, the first reason is kept.
+        let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
+        self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
+        self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
+        self.network().heal_at_end().await;
+        for peer in others {
+            peer.current().undo_pause().await;
+        }
+        self.stop(linked, too_late).await;
+        if !self.is_needed() {
+            self.0.resources.ports.give_back();
+        }
+    }
+
+    /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
+    /// completes.
+    pub(in crate::scope) async fn stop(
+        &self,
+        peers: Vec<Peer>,
+        too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>,
+    ) {
+        let longest =
+            peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
+        let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
+        peers.iter().for_each(|peer| peer.current().life.end_with_scope());
+        let in_order = async {
+            // Wait for starts in progress. Any start that outlasts the deadline fails, because the scope has ended.
+            self.0.peers.started().await;
+            all_gone(&peers).await;
+        };
+        let gone = tokio::select! {
+            biased;
+            gone = io_thread::within(deadline, in_order) => gone,
+            () = too_late => None,
+        };
+        if gone.is_none() {
+            peers.iter().for_each(|peer| peer.current().life.abandon_with_scope());
+            all_gone(&peers).await;
+        }
+        let down = self.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down());
+        leave_hosts(down).await;
+        self.0.console.flush();
+    }
+}
+
+async fn all_gone(peers: &[Peer]) {
+    for peer in peers {
+        peer.current().life.wait_gone().await;
+    }
+}
+
+/// Concurrently removes the hosts that were created for these peers. Do not pass running peers, which still need their
+/// hosts.
+async fn leave_hosts(peers: impl Iterator<Item = Peer>) {
+    let elsewhere = peers.map(|peer| peer.current()).filter(|peer| peer.identity.host_lease().is_some());
+    let leaving: Vec<_> = elsewhere.map(|peer| io_thread::spawn(origin::remove_host(peer))).collect();
+    for left in leaving {
+        let _ = left.await; // If the task panicked, there is nothing left to wait for.
+    }
+}

@@ -1,0 +1,156 @@
+//! The records of a scope, and the queries that the report of its test makes.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use peer_base::util::mutex::Mutex;
+#[cfg(feature = "harness")]
+use peer_node::diag::panic::Record;
+
+use super::Scope;
+use crate::diag::fault_band::{BandSpan, FaultBand};
+use crate::diag::labels::Labels;
+use crate::diag::leak::Leak;
+use crate::origin::Snapshot;
+use crate::scope::console::Line;
+use crate::scope::incidents::Incidents;
+use crate::scope::panics::Panics;
+use crate::scope::printed_panics::PrintedPanic;
+use crate::util::bounded_log::BoundedLog;
+
+/// How many bytes of comments a test keeps.
+const COMMENTS: usize = 1 << 20;
+/// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The oldest are dropped first.
+const BANDS: usize = 2_000;
+
+/// The name and the content of a file for the bundle.
+pub(crate) type Attachment = (String, Arc<[u8]>);
+
+/// What a scope records only for the report of its test.
+pub(super) struct Records {
+    comments: Mutex<BoundedLog<String>>,
+    bands: Mutex<BoundedLog<FaultBand>>,
+    attachments: Mutex<Vec<Attachment>>,
+    panics: Panics,
+}
+
+impl Records {
+    pub(super) fn new() -> Self {
+        Self {
+            comments: Mutex::new(BoundedLog::new(COMMENTS)),
+            bands: Mutex::new(BoundedLog::new(BANDS)),
+            attachments: Mutex::default(),
+            panics: Panics::new(),
+        }
+    }
+}
+
+impl Scope {
+    /// Every peer that was started in the scope, in its current state.
+    pub(crate) fn peers(&self) -> Vec<Snapshot> {
+        // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers
+        // first and then the peers, so the reverse order could deadlock.
+        let with_waits = |peer: Snapshot| {
+            let waits = self.0.barriers.waits_of(peer.name());
+            peer.at_barriers(waits)
+        };
+        self.0.peers.snapshots().into_iter().map(with_waits).collect()
+    }
+
+    /// The labels of the peers that were started in the scope.
+    pub(crate) fn labels(&self) -> Labels {
+        Labels::new(self.0.names.all())
+    }
+
+    /// When the scope began.
+    pub(crate) fn since(&self) -> Instant {
+        self.0.console.since()
+    }
+
+    /// Returns the record of unexpected peer exits, and of panics that callers received as errors.
+    pub(crate) fn incidents(&self) -> &Incidents {
+        &self.0.incidents
+    }
+
+    /// Returns the panics that the scope's peers printed, except those that a caller received as an error.
+    pub(crate) fn unknown_panics(&self) -> Vec<PrintedPanic> {
+        let mut panics = self.printed_panics();
+        self.0.incidents.retain_unknown(&mut panics);
+        panics
+    }
+
+    /// Returns all panics that the scope's peers printed.
+    pub(crate) fn printed_panics(&self) -> Vec<PrintedPanic> {
+        self.0.console.panics()
+    }
+
+    pub(crate) fn panics(&self) -> &Panics {
+        &self.0.records.panics
+    }
+
+    pub(crate) fn directory(&self) -> Option<PathBuf> {
+        self.0.resources.priv_dir.made()
+    }
+
+    /// Removes and returns the records of processes that the scope's peers leaked.
+    pub(crate) fn leaks(&self) -> Vec<Leak> {
+        std::mem::take(&mut *self.0.leaks.lock())
+    }
+
+    pub(crate) fn comment(&self, text: String) {
+        let bytes = size_of::<String>() + text.len();
+        self.0.records.comments.lock().push(text, bytes);
+    }
+
+    pub(crate) fn comments(&self) -> Vec<String> {
+        let (mut comments, dropped) = self.0.records.comments.lock().take();
+        if dropped > 0 {
+            comments.insert(0, format!("({dropped} earlier comments were dropped)"));
+        }
+        comments
+    }
+
+    #[cfg(feature = "faults")]
+    pub(crate) fn add_band(&self, band: &FaultBand) {
+        self.0.records.bands.lock().push(band.clone(), 1);
+    }
+
+    /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
+    pub(crate) fn bands(&self) -> Vec<BandSpan> {
+        let mut spans = Vec::new();
+        for scope in self.and_outer() {
+            spans.extend(scope.0.records.bands.lock().iter().filter_map(|band| band.span(self.since())));
+        }
+        spans.sort_by_key(|span| span.at);
+        spans
+    }
+
+    /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of this name.
+    pub(crate) fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
+        let mut attachments = self.0.records.attachments.lock();
+        attachments.retain(|(earlier, _)| earlier != name);
+        attachments.push((name.to_owned(), content.into().into()));
+    }
+
+    pub(crate) fn attachments(&self) -> Vec<Attachment> {
+        self.0.records.attachments.lock().clone()
+    }
+
+    /// Records a panic from a thread of this scope, for the report. Returns false if the caller must print the panic.
+    #[cfg(feature = "harness")]
+    pub(in crate::scope) fn take_panic(&self, record: &Record, prints_if_live: bool) -> bool {
+        let is_printed = prints_if_live && self.0.console.is_live();
+        self.0.records.panics.add(record, is_printed) && !is_printed
+    }
+
+    /// Returns the output of the peers of this scope and of `others`, and this scope's own panics, sorted by time.
+    /// After a call with `last` set, further panics are printed instead of recorded.
+    pub(crate) fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
+        let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
+        lines.extend(self.0.records.panics.take(last));
+        // The sort is stable, so lines with the same timestamp keep their order.
+        lines.sort_by_key(|line| line.at);
+        lines
+    }
+}
