@@ -59,17 +59,14 @@ mod stopping;
 mod timeline;
 
 pub use self::peer::Peer;
-pub(crate) use backtraces::attach;
 pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
-pub(crate) use condition::look_for_end;
-pub(crate) use describe::{Description, Snapshot};
+pub(crate) use describe::Snapshot;
 #[cfg(feature = "harness")]
 pub(crate) use footprint::Footprint;
-pub(crate) use handle::{Adopter, AfterRestart, Handle};
+pub(crate) use handle::{Adopter, Handle};
 pub(crate) use incarnation::Incarnation;
-pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line::Line;
 pub use line_wait::{LinePattern, LineWait};
@@ -77,3 +74,7 @@ pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
 #[cfg(feature = "harness")]
 pub(crate) use timeline::ActivityKind;
+#[cfg(feature = "test")]
+pub(crate) use {
+    backtraces::attach, condition::look_for_end, describe::Description, handle::AfterRestart, leaks::remove_host,
+};

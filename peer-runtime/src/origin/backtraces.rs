@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use peer_base::util::io_thread;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{BACKTRACE, Deadline};
+#[cfg(feature = "test")]
 use peer_node::api::codec;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer};
@@ -14,6 +15,7 @@ use tokio::sync::oneshot;
 use super::incarnation::Incarnation;
 use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
+#[cfg(feature = "test")]
 use crate::os::stack_copy::ProcessCopy;
 
 /// Sets up `panic`, which `peer` has reported, to fetch its backtrace from that peer on demand.
@@ -37,16 +39,19 @@ pub(super) fn of_panic(peer: &Incarnation, panic: u64, deadline: Deadline) -> St
 
 /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
 /// function.
+#[cfg(feature = "test")]
 pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 
 /// Asks for the stacks of all threads, which the node copies itself.
+#[cfg(feature = "test")]
 pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessCopy> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
 }
 
 /// Asks the peer whether its program has caught the most recent panic at this source location.
+#[cfg(feature = "test")]
 pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
 }

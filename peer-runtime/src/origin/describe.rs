@@ -2,24 +2,23 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sanitize;
-use peer_base::util::timeouts::{self, Deadline};
+use peer_base::util::timeouts;
 
 use super::address;
-use super::backtraces;
-use super::erlang;
 use super::incarnation::Incarnation;
-use super::kind::PeerKind;
 use super::pending_calls::CallInFlight;
-use super::returned_error::{ReceivedError, ReturnedError};
-use super::timeline::{Activity, ActivityKind};
+use super::returned_error::ReceivedError;
 use crate::api::options::StartOptions;
 use crate::diag::state::PeerState;
-use crate::os::stack_copy::ProcessCopy;
+
+#[cfg(feature = "harness")]
+mod bundle;
+#[cfg(feature = "test")]
+mod questions;
 
 /// Number of output lines in the description of a peer.
 const LINES: usize = 20;
@@ -78,108 +77,9 @@ impl Snapshot {
         self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
-    /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
-    /// function.
-    pub(crate) fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
-        let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
-        if !may_run || self.state() != PeerState::Running {
-            return Vec::new();
-        }
-        let places = if self.peer.identity.kind == PeerKind::Erlang { erlang::places } else { backtraces::places };
-        places(&self.peer, deadline)
-    }
-
-    /// Asks the peer whether its program has caught the most recent panic at this source location. Returns `false` if
-    /// the peer is down.
-    pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
-        self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
-    }
-
-    /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if the peer does not
-    /// answer.
-    pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
-        if self.state() == PeerState::Running {
-            backtraces::of_panic(&self.peer, panic, deadline)
-        } else {
-            String::new()
-        }
-    }
-
-    /// Asks the peer for the stacks of its threads.
-    pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Option<ProcessCopy> {
-        backtraces::stacks(&self.peer, deadline)
-    }
-
-    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns `None` if the origin
-    /// cannot interpret the peer's stacks, or if the peer is paused or not running.
-    pub(crate) fn process(&self) -> Option<(String, Option<u32>)> {
-        let is_here = self.peer.process.is_here();
-        let is_known =
-            if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
-        let is_running = is_known && !self.paused && self.state() == PeerState::Running;
-        is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
-    }
-
-    /// Returns the peer's process id, if the process runs on this machine and has not exited.
-    pub(crate) fn local_pid(&self) -> Option<u32> {
-        address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
-    }
-
-    /// Returns the last error that a remote function of the peer returned, provided that the error has content that
-    /// could be recognised in a failure message.
-    pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
-        self.last_err.as_ref()?.decode()
-    }
-
-    /// Whether this peer is named `name`, and the process that it was running at time `at` had crashed by time `until`.
-    pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
-        let has_crashed = || match at < self.peer.identity.since {
-            true => self.peer.history.crashed_after(at),
-            false => self.peer.has_crashed() && self.peer.life.unexpected.get().is_some_and(|exit| exit.at <= until),
-        };
-        &*self.peer.identity.name == name && has_crashed()
-    }
-
     pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
         self.barriers = barriers;
         self
-    }
-
-    /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
-    pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
-        self.calls.iter().map(|call| &*call.function)
-    }
-
-    /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
-    pub(crate) fn activities(&self, since: Instant) -> Vec<Activity> {
-        let mut all = self.peer.history.all();
-        // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
-        all.retain(|activity| activity.since + activity.took <= self.at);
-        all.extend(self.calls.iter().map(|CallInFlight { function, time, .. }| Activity {
-            kind: ActivityKind::Call,
-            name: Arc::clone(function),
-            since: self.at.checked_sub(*time).unwrap_or(self.at),
-            took: *time,
-        }));
-        all.retain(|activity| activity.since + activity.took >= since);
-        all.sort_by_key(|activity| activity.since);
-        all
-    }
-
-    /// Returns the information that a bundle needs to find the peer's files.
-    #[cfg(feature = "harness")]
-    pub(crate) fn footprint(&self) -> super::footprint::Footprint {
-        super::footprint::Footprint::of(&self.peer, self.state(), self.at)
-    }
-
-    /// Returns a remark on how tracing may have changed the peer's behaviour.
-    pub(crate) fn tracing_remark(&self) -> Option<String> {
-        Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
-    }
-
-    /// Whether the peer is waiting at a barrier for other nodes.
-    pub(crate) fn is_at_barrier(&self) -> bool {
-        !self.barriers.is_empty()
     }
 
     /// Describes the peer's state and current activity in one line.
@@ -202,17 +102,8 @@ impl Snapshot {
         }
     }
 
-    /// Returns the time at which the snapshot was taken.
-    pub(crate) fn at(&self) -> Instant {
-        self.at
-    }
-
     pub(crate) fn name(&self) -> &str {
         &self.peer.identity.name
-    }
-
-    pub(crate) fn id(&self) -> NodeId {
-        self.peer.identity.id()
     }
 
     pub(crate) fn node(&self) -> String {

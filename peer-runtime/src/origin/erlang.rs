@@ -8,6 +8,7 @@ mod eval;
 mod io_server;
 mod prepare;
 mod setup;
+#[cfg(feature = "test")]
 mod stacks;
 mod tools;
 mod tunnel;
@@ -15,5 +16,6 @@ mod tunnel;
 pub(super) use connection::attach;
 pub use eval::Eval;
 pub(super) use prepare::{prepare, verify};
+#[cfg(feature = "test")]
 pub(super) use stacks::places;
 pub(super) use tunnel::attach as attach_tunnel;

@@ -105,16 +105,6 @@ impl Life {
         Ok(wait)
     }
 
-    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.
-    pub(crate) fn end_with_scope(&self) {
-        let _ = self.request_stop(Request::Stop(Reason::ScopeEnded));
-    }
-
-    /// Kills the peer because its scope has no time left to wait for a normal stop.
-    pub(crate) fn abandon_with_scope(&self) {
-        self.request(Request::Abandon(Reason::ScopeEnded));
-    }
-
     /// Waits until all earlier requests are delivered. If the process has begun to crash, also waits for it to exit.
     /// Returns whether the process is still running.
     pub(crate) fn confirm(&self) -> impl Future<Output = bool> + Send + use<> {
@@ -122,17 +112,6 @@ impl Life {
         // The send fails if the process has already exited. The caller learns that through `wait`.
         let _ = self.orders.send((Request::Confirm, Some(done)));
         async { wait.await.is_ok() }
-    }
-
-    /// If the process has begun to exit, waits until the peer is gone.
-    pub(crate) async fn finish_crash(&self) {
-        if !self.confirm().await {
-            self.wait_gone().await;
-        }
-    }
-
-    pub(crate) fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
-        self.unexpected.get().cloned()
     }
 
     /// Waits until the process has ended and its name and ports are free. Returns why it went down.
@@ -145,5 +124,30 @@ impl Life {
     pub(super) fn ended_by(&self, time: Instant) -> Option<Reason> {
         let exit = self.unexpected.get().filter(|exit| exit.at <= time && !exit.was_stopping())?;
         Some(exit.ending.exit.clone())
+    }
+}
+
+// For the end of a test's scope, and for its survivors.
+#[cfg(feature = "test")]
+impl Life {
+    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.
+    pub(crate) fn end_with_scope(&self) {
+        let _ = self.request_stop(Request::Stop(Reason::ScopeEnded));
+    }
+
+    /// Kills the peer because its scope has no time left to wait for a normal stop.
+    pub(crate) fn abandon_with_scope(&self) {
+        self.request(Request::Abandon(Reason::ScopeEnded));
+    }
+
+    /// If the process has begun to exit, waits until the peer is gone.
+    pub(crate) async fn finish_crash(&self) {
+        if !self.confirm().await {
+            self.wait_gone().await;
+        }
+    }
+
+    pub(crate) fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
+        self.unexpected.get().cloned()
     }
 }

@@ -24,6 +24,7 @@ pub(super) const QUESTION: &str = "";
 pub(super) enum CallAnswer {
     Reply(Vec<u8>),
     Panic(RemotePanic),
+    #[cfg_attr(not(feature = "erlang"), allow(dead_code, reason = "only Erlang raises exceptions"))]
     Raised(Box<Exception>),
     Refused(Refusal, String),
     TimedOut,
@@ -122,6 +123,7 @@ impl PendingCalls {
     }
 
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
+    #[cfg(feature = "erlang")]
     pub(super) fn is_question(&self, seq: u64) -> bool {
         self.table.lock().pending.get(&seq).is_none_or(|call| &*call.function == QUESTION)
     }

@@ -47,6 +47,7 @@ pub(super) fn named_call<A: Serialize>(
     Ok((seq, frame))
 }
 
+#[cfg(feature = "erlang")]
 pub(super) fn cast_named<A: Serialize>(peer: &Incarnation, function: Function<'_>, args: &A) -> Result<(), Error> {
     let text = function.to_string();
     let operation = || format!("cast to `{text}`");

@@ -26,6 +26,7 @@ pub(super) struct History {
 
 /// Something that a peer did, and for how long.
 #[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle shows the times"))]
 pub(crate) struct Activity {
     pub(crate) kind: ActivityKind,
     pub(super) name: Arc<str>,
@@ -76,6 +77,7 @@ impl History {
     }
 
     /// Whether an earlier process of the peer was running at time `at` and later crashed.
+    #[cfg(feature = "test")]
     pub(super) fn crashed_after(&self, at: Instant) -> bool {
         self.crashed.lock().iter().any(|life| life.contains(&at))
     }

@@ -1,0 +1,32 @@
+//! What the bundle of a failed test takes from a snapshot of a peer.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::Snapshot;
+use crate::origin::footprint::Footprint;
+use crate::origin::pending_calls::CallInFlight;
+use crate::origin::timeline::{Activity, ActivityKind};
+
+impl Snapshot {
+    /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
+    pub(crate) fn activities(&self, since: Instant) -> Vec<Activity> {
+        let mut all = self.peer.history.all();
+        // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
+        all.retain(|activity| activity.since + activity.took <= self.at);
+        all.extend(self.calls.iter().map(|CallInFlight { function, time, .. }| Activity {
+            kind: ActivityKind::Call,
+            name: Arc::clone(function),
+            since: self.at.checked_sub(*time).unwrap_or(self.at),
+            took: *time,
+        }));
+        all.retain(|activity| activity.since + activity.took >= since);
+        all.sort_by_key(|activity| activity.since);
+        all
+    }
+
+    /// Returns the information that a bundle needs to find the peer's files.
+    pub(crate) fn footprint(&self) -> Footprint {
+        Footprint::of(&self.peer, self.state(), self.at)
+    }
+}

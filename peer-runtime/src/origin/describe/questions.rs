@@ -1,0 +1,102 @@
+//! The questions that the report of a test asks about a snapshot of a peer.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts::Deadline;
+
+use super::Snapshot;
+use crate::diag::state::PeerState;
+use crate::origin::kind::PeerKind;
+use crate::origin::returned_error::ReturnedError;
+use crate::origin::{address, backtraces, erlang};
+use crate::os::stack_copy::ProcessCopy;
+
+impl Snapshot {
+    /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
+    /// function.
+    pub(crate) fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
+        let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
+        if !may_run || self.state() != PeerState::Running {
+            return Vec::new();
+        }
+        let places = if self.peer.identity.kind == PeerKind::Erlang { erlang::places } else { backtraces::places };
+        places(&self.peer, deadline)
+    }
+
+    /// Asks the peer whether its program has caught the most recent panic at this source location. Returns `false` if
+    /// the peer is down.
+    pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
+        self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
+    }
+
+    /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if the peer does not
+    /// answer.
+    pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
+        if self.state() == PeerState::Running {
+            backtraces::of_panic(&self.peer, panic, deadline)
+        } else {
+            String::new()
+        }
+    }
+
+    /// Asks the peer for the stacks of its threads.
+    pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Option<ProcessCopy> {
+        backtraces::stacks(&self.peer, deadline)
+    }
+
+    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns `None` if the origin
+    /// cannot interpret the peer's stacks, or if the peer is paused or not running.
+    pub(crate) fn process(&self) -> Option<(String, Option<u32>)> {
+        let is_here = self.peer.process.is_here();
+        let is_known =
+            if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
+        let is_running = is_known && !self.paused && self.state() == PeerState::Running;
+        is_running.then(|| (self.name().to_owned(), is_here.then(|| self.peer.identity.os_pid())))
+    }
+
+    /// Returns the peer's process id, if the process runs on this machine and has not exited.
+    pub(crate) fn local_pid(&self) -> Option<u32> {
+        address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
+    }
+
+    /// Returns the last error that a remote function of the peer returned, provided that the error has content that
+    /// could be recognised in a failure message.
+    pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
+        self.last_err.as_ref()?.decode()
+    }
+
+    /// Whether this peer is named `name`, and the process that it was running at time `at` had crashed by time `until`.
+    pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
+        let has_crashed = || match at < self.peer.identity.since {
+            true => self.peer.history.crashed_after(at),
+            false => self.peer.has_crashed() && self.peer.life.unexpected.get().is_some_and(|exit| exit.at <= until),
+        };
+        &*self.peer.identity.name == name && has_crashed()
+    }
+
+    /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
+    pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
+        self.calls.iter().map(|call| &*call.function)
+    }
+
+    /// Returns a remark on how tracing may have changed the peer's behaviour.
+    pub(crate) fn tracing_remark(&self) -> Option<String> {
+        Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
+    }
+
+    /// Whether the peer is waiting at a barrier for other nodes.
+    pub(crate) fn is_at_barrier(&self) -> bool {
+        !self.barriers.is_empty()
+    }
+
+    /// Returns the time at which the snapshot was taken.
+    pub(crate) fn at(&self) -> Instant {
+        self.at
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        self.peer.identity.id()
+    }
+}
