@@ -2,8 +2,10 @@
 
 pub(crate) mod boot;
 pub(crate) mod caveat;
+#[cfg(feature = "test")]
 pub(crate) mod fault_band;
 pub(crate) mod foreign;
+#[cfg(feature = "test")]
 pub(crate) mod labels;
 pub(crate) mod leak;
 pub(crate) mod state;

@@ -3,11 +3,6 @@
 //! Use this crate only through `peer`: its own interface changes without notice. Modules are listed in the order in
 //! which they may import each other.
 
-#![cfg_attr(
-    not(all(feature = "erlang", feature = "harness", hosts)),
-    allow(dead_code, unused_imports, unreachable_pub, reason = "only these features use some items of this crate")
-)]
-
 mod util;
 
 mod os;

@@ -5,7 +5,8 @@
 
 pub(crate) use peer_base::os::*;
 
-mod functions;
+#[cfg(feature = "test")]
+pub(crate) mod functions;
 
 mod unix;
 pub(crate) use unix::*;

@@ -8,6 +8,7 @@ pub(crate) mod slots;
 
 use ports::Ports;
 use priv_dir::PrivDir;
+#[cfg(hosts)]
 pub(crate) use priv_dir::remove;
 pub(crate) use priv_dir_name::{base, shortened};
 

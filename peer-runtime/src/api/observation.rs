@@ -5,15 +5,18 @@
 //! So it is not an observation. [`is_for_test`] is the only place that decides this.
 
 use std::cell::Cell;
-use std::future::{Future, poll_fn};
-use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 
 use crate::api::verdict::Observation;
+
+#[cfg(feature = "test")]
+mod polling;
+
+#[cfg(feature = "faults")]
+pub(crate) use polling::Consuming;
 
 /// The test's observations about one peer process, each with the time of its first occurrence.
 #[derive(Debug, Default)]
@@ -35,6 +38,10 @@ impl Observations {
 
 /// The kind of code that is polling the current future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "faults"),
+    allow(dead_code, reason = "only tests, histories and the nemesis are known pollers")
+)]
 pub(crate) enum Poller {
     /// The body of a test or of an init hook.
     Body,
@@ -48,56 +55,12 @@ thread_local! {
     static POLLER: Cell<Poller> = const { Cell::new(Poller::Unknown) };
 }
 
-/// Restores the previous poller, also after a panic.
-struct Polling(Poller);
-
-impl Drop for Polling {
-    fn drop(&mut self) {
-        POLLER.set(self.0);
-    }
-}
-
-impl Poller {
-    /// Runs `future`, and records `self` as the thread's current poller during each poll.
-    pub(crate) async fn runs<F: Future>(self, future: F) -> F::Output {
-        let mut future = pin!(future);
-        poll_fn(|cx| {
-            let _polling = Polling(POLLER.replace(self));
-            future.as_mut().poll(cx)
-        })
-        .await
-    }
-}
-
 /// Counts the history operations and cleanups of one scope that are in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Consumers {
     all: AtomicUsize,
     /// The number of operations in progress that the test body began directly, with `Client::invoke`.
     of_body: AtomicUsize,
-}
-
-/// A guard that counts an error-consuming operation as in progress until the guard is dropped.
-#[derive(Debug)]
-pub(crate) struct Consuming {
-    consumers: Arc<Consumers>,
-    of_body: usize,
-}
-
-impl Consumers {
-    pub(crate) fn begin(self: &Arc<Self>) -> Consuming {
-        let of_body = usize::from(POLLER.get() == Poller::Body);
-        self.all.fetch_add(1, Ordering::AcqRel);
-        self.of_body.fetch_add(of_body, Ordering::AcqRel);
-        Consuming { consumers: Arc::clone(self), of_body }
-    }
-}
-
-impl Drop for Consuming {
-    fn drop(&mut self) {
-        self.consumers.all.fetch_sub(1, Ordering::AcqRel);
-        self.consumers.of_body.fetch_sub(self.of_body, Ordering::AcqRel);
-    }
 }
 
 /// Whether an error that the calling code receives now will reach the test. Returns `false` if that is uncertain.
@@ -111,6 +74,8 @@ pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use peer_base::util::threads::block_on;
 

@@ -10,6 +10,7 @@ use peer_node::diag::error::Error;
 
 mod argument;
 mod command;
+#[cfg_attr(not(feature = "faults"), allow(dead_code, unreachable_pub, reason = "only this feature exports `Endpoint`"))]
 mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
@@ -21,7 +22,9 @@ mod ready;
 mod verify;
 
 pub use argument::{Argument, Displayed};
+#[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "only this feature exports it"))]
 pub use endpoint::Endpoint;
+#[cfg_attr(not(feature = "erlang"), allow(unreachable_pub, reason = "only this feature exports it"))]
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};

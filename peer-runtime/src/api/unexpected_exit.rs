@@ -19,6 +19,7 @@ pub(crate) struct UnexpectedExit {
     /// The part of the peer's last output that explains the exit.
     pub(crate) explanation: Option<String>,
     /// The source location of the fatal panic or crash. `explanation` mentions the same location.
+    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     pub(crate) location: Option<Location>,
     /// When the process began to exit.
     pub(crate) at: Instant,

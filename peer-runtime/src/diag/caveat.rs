@@ -3,7 +3,7 @@
 //! Code that starts something that may have no effect, such as a fault, raises a [`Caveat`] immediately, and withdraws
 //! it once the effect has occurred. This way, an early return or a dropped future cannot lose the caveat.
 
-#![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "most caveats are about faults"))]
+#![cfg_attr(not(all(feature = "faults", linux_backend)), allow(dead_code, reason = "most caveats are about faults"))]
 
 use std::fmt;
 use std::path::PathBuf;

@@ -19,6 +19,7 @@ struct BandRecord {
 #[derive(Clone, Debug)]
 pub(crate) struct BandSpan {
     pub(crate) text: String,
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(crate) nodes: Vec<String>,
     /// When the band begins, measured from the start of the attempt.
     pub(crate) at: Duration,
@@ -26,6 +27,18 @@ pub(crate) struct BandSpan {
     pub(crate) is_healed: bool,
 }
 
+impl FaultBand {
+    /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
+    pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
+        let BandRecord { text, nodes, begun, ended } = &*self.0;
+        let (begun, ended) = (since.max(*begun), ended.get().copied());
+        let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
+        Some(BandSpan { text: text.clone(), nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })
+    }
+}
+
+// For the code that injects faults.
+#[cfg(feature = "faults")]
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub(crate) fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
@@ -35,13 +48,5 @@ impl FaultBand {
     /// Ends the fault. Only the first call counts.
     pub(crate) fn end(&self) {
         self.0.ended.get_or_init(Instant::now);
-    }
-
-    /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
-    pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let BandRecord { text, nodes, begun, ended } = &*self.0;
-        let (begun, ended) = (since.max(*begun), ended.get().copied());
-        let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
-        Some(BandSpan { text: text.clone(), nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })
     }
 }

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use peer_node::diag::error::{Error, ErrorKind};
 use tokio::net::TcpStream;
 
+#[cfg(feature = "test")]
 use super::report::NetworkReport;
 use crate::api::options::{Endpoint, StartOptions};
 use crate::process::client::SpawnRequest;
@@ -21,14 +22,6 @@ impl ScopeNetwork {
         Self::default()
     }
 
-    pub(crate) async fn require(&self, _on_lost: impl FnOnce(String)) {
-        self.is_required.get_or_init(|| ());
-    }
-
-    pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
-        self.reserve().map(drop)
-    }
-
     pub(crate) fn reserve(&self) -> Result<Option<Endpoint>, Error> {
         match self.is_required.get() {
             None => Ok(None),
@@ -38,6 +31,18 @@ impl ScopeNetwork {
     }
 
     pub(crate) fn place(&self, _options: &mut StartOptions) -> Result<(), Error> {
+        self.reserve().map(drop)
+    }
+}
+
+// For the harness, and for the end of a test's scope.
+#[cfg(feature = "test")]
+impl ScopeNetwork {
+    pub(crate) async fn require(&self, _on_lost: impl FnOnce(String)) {
+        self.is_required.get_or_init(|| ());
+    }
+
+    pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
         self.reserve().map(drop)
     }
 

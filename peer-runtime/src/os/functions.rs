@@ -1,4 +1,6 @@
-//! Finds functions of the running executable by their names.
+//! Finds functions of the running executable by their names, and lists the callers on the stack of a thread.
+
+use std::ffi::{c_int, c_void};
 
 #[cfg(target_os = "linux")]
 mod elf;
@@ -8,4 +10,23 @@ mod macos;
 #[cfg(target_os = "linux")]
 pub(crate) use elf::Functions;
 #[cfg(target_os = "macos")]
-pub(super) use macos::Functions;
+pub(crate) use macos::Functions;
+
+// The unwinder that the standard library links.
+unsafe extern "C" {
+    fn _Unwind_Backtrace(visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
+    fn _Unwind_GetIP(frame: *mut c_void) -> usize;
+}
+
+/// The return addresses of the calling thread, innermost first. Reads no debug information.
+pub(crate) fn callers() -> Vec<usize> {
+    unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
+        // SAFETY: the unwinder passes a valid frame, and the pointer that `callers` gave it.
+        unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetIP(frame)) };
+        0
+    }
+    let mut found = Vec::<usize>::new();
+    // SAFETY: `found` outlives the call, which runs `visit` on this thread.
+    unsafe { _Unwind_Backtrace(visit, (&raw mut found).cast()) };
+    found
+}

@@ -1,28 +1,4 @@
-//! Identifies the calling thread by the functions on its stack, and by a mark that it inherits from the thread that
-//! started it.
-
-use std::ffi::{c_int, c_void};
-
-pub(crate) use super::functions::Functions;
-
-// The unwinder that the standard library links.
-unsafe extern "C" {
-    fn _Unwind_Backtrace(visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
-    fn _Unwind_GetIP(frame: *mut c_void) -> usize;
-}
-
-/// The return addresses of the calling thread, innermost first. Reads no debug information.
-pub(crate) fn callers() -> Vec<usize> {
-    unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
-        // SAFETY: the unwinder passes a valid frame, and the pointer that `callers` gave it.
-        unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetIP(frame)) };
-        0
-    }
-    let mut found = Vec::<usize>::new();
-    // SAFETY: `found` outlives the call, which runs `visit` on this thread.
-    unsafe { _Unwind_Backtrace(visit, (&raw mut found).cast()) };
-    found
-}
+//! Identifies the calling thread by a mark that it inherits from the thread that started it.
 
 /// A mark on a thread. All threads that a marked thread starts afterwards inherit the mark.
 ///
@@ -39,6 +15,7 @@ impl Mark {
         slack.checked_add(1).map(Self)
     }
 
+    #[cfg(feature = "test")]
     pub(crate) fn set(self) {
         // The kernel accepts every value.
         let _ = rustix::thread::set_current_timer_slack(Some(self.0));
@@ -55,6 +32,7 @@ impl Mark {
         None
     }
 
+    #[cfg(feature = "test")]
     pub(crate) fn set(self) {}
 
     pub(crate) fn is_set(self) -> bool {

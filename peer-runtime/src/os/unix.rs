@@ -9,7 +9,9 @@ pub(crate) mod secure_dir;
 #[cfg(feature = "harness")]
 mod terminate;
 
-pub(crate) use addresses::{addresses, interfaces};
+pub(crate) use addresses::addresses;
+#[cfg(hosts)]
+pub(crate) use addresses::interfaces;
 pub(crate) use children::{Exit, Intercept, SpawnPlan, Step, next_ended};
 #[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

@@ -15,16 +15,20 @@ mod handle;
 mod keeper;
 mod keeper_socket;
 mod memory;
+#[cfg(any(hosts, feature = "erlang"))]
 mod replace;
 mod request;
 mod tracing;
 
-pub(crate) use handle::{Process, ProcessKeeper};
+pub(crate) use handle::Process;
+#[cfg(hosts)]
+pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
+pub(crate) use keeper::{end_keeper, run_by};
 #[cfg(feature = "harness")]
-pub(crate) use keeper::runner;
-pub(crate) use keeper::{end_keeper, interrupted, run_by};
+pub(crate) use keeper::{interrupted, runner};
 use peer_inspect::Tracing;
+#[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace;
 pub(crate) use request::{Output, SpawnRequest};
 
@@ -38,6 +42,7 @@ pub(crate) struct Spawned {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(not(hosts), allow(dead_code, reason = "only other hosts need relays and guards"))]
 enum Role {
     Local,
     Relayed,
@@ -55,12 +60,14 @@ pub(crate) async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Resu
 }
 
 /// Spawns a process for an origin on another host.
+#[cfg(hosts)]
 pub(crate) async fn spawn_relayed(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Relayed).await
 }
 
 /// Spawns a *guard*: a process that creates an external resource, such as a container, and removes it on SIGTERM. When
 /// the origin exits, the keeper sends SIGTERM to the guard and waits for it.
+#[cfg(hosts)]
 pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
     spawn_as(request, None, Role::Guard).await
 }

@@ -50,6 +50,7 @@ impl Ports {
         Ok(port)
     }
 
+    #[cfg(feature = "test")]
     pub(crate) fn give_back(&self) {
         *self.0.lock() = None;
     }

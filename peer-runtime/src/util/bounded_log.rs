@@ -37,7 +37,11 @@ impl<T> BoundedLog<T> {
     pub(crate) fn dropped(&self) -> usize {
         self.dropped
     }
+}
 
+// For the report of a test, which takes entries out of the logs.
+#[cfg(feature = "test")]
+impl<T> BoundedLog<T> {
     /// Removes the entries for which `keep` is false. They do not count as dropped.
     pub(crate) fn retain(&mut self, keep: impl Fn(&T) -> bool) {
         self.entries.retain(|(entry, _)| keep(entry));

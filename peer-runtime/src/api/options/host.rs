@@ -6,11 +6,13 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
+#[cfg(hosts)]
 use peer_base::util::setting;
 
 use super::Exec;
 
 /// The environment variable that sets the default for [`Host::timeout`].
+#[cfg(hosts)]
 const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 
 /// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch job. Needs the feature
@@ -138,16 +140,6 @@ impl Host {
         self
     }
 
-    pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
-        setting::variable(TIMEOUT, setting::duration)
-    }
-
-    /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value of the variable is
-    /// ignored here, because the start has already rejected it.
-    pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
-        self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
-    }
-
     /// A copy of this host that takes over the arguments and the time-out of `placed`, the `Host::placed()` that it
     /// replaces.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
@@ -168,6 +160,20 @@ impl Host {
 
     pub(crate) fn is_container(&self) -> bool {
         matches!(self.launcher, Launcher::Container(..))
+    }
+}
+
+// For the connections to other hosts.
+#[cfg(hosts)]
+impl Host {
+    pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
+        setting::variable(TIMEOUT, setting::duration)
+    }
+
+    /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value of the variable is
+    /// ignored here, because the start has already rejected it.
+    pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
+        self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
     }
 
     /// Whether each peer has a host of its own.

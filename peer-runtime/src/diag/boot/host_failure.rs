@@ -23,6 +23,7 @@ pub(crate) struct HostFailure {
 }
 
 #[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(not(hosts), allow(dead_code, reason = "no launcher runs"))]
 pub(crate) enum HostProblem {
     /// The launcher could not be executed.
     NotExecuted(io::ErrorKind, String),
@@ -144,6 +145,7 @@ impl HostFailure {
     }
 
     /// How many times to retry the connection before this failure is reported.
+    #[cfg(hosts)]
     pub(crate) fn retries(&self) -> u32 {
         // A missing ssh proxy command also closes the connection, but retrying would not help.
         if self.launcher != "ssh" || self.said.contains("not found") {

@@ -2,6 +2,12 @@
 
 use peer_base::util::truncate;
 
+#[cfg(feature = "test")]
+mod causes;
+
+#[cfg(feature = "test")]
+pub(crate) use causes::{is_consequence, is_lost_connection, is_poisoned_lock, mentions};
+
 /// The phrases with which clients report a time-out. A socket time-out appears as `EAGAIN`.
 const TIMEOUTS: [&str; 15] = [
     "timed out",
@@ -20,43 +26,6 @@ const TIMEOUTS: [&str; 15] = [
     "wouldblock",
     "temporarily unavailable",
 ];
-
-/// Errors that follow from an earlier panic in the same process.
-const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
-
-/// The phrases with which clients report that they have no connection to the server.
-const LOST_CONNECTION: [&str; 11] = [
-    "connection",
-    "to connect",
-    "connect error",
-    "connecterror",
-    "(connect",
-    "broken pipe",
-    "brokenpipe",
-    "closed",
-    " eof",
-    "unexpectedeof",
-    "end of file",
-];
-
-pub(crate) fn is_lost_connection(text: &str) -> bool {
-    let text = text.to_lowercase();
-    LOST_CONNECTION.iter().any(|words| text.contains(words))
-}
-
-/// Whether the error in `text` is a consequence of an earlier panic.
-pub(crate) fn is_consequence(text: &str) -> bool {
-    CONSEQUENCES.iter().any(|error| text.contains(error))
-}
-
-pub(crate) fn is_poisoned_lock(text: &str) -> bool {
-    text.contains("PoisonError")
-}
-
-/// Whether `text` contains `name`, a name or a source location, other than as the prefix of a longer one.
-pub(crate) fn mentions(text: &str, name: &str) -> bool {
-    text.match_indices(name).any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
-}
 
 pub(crate) fn mentions_timeout(text: &str) -> bool {
     let text = truncate::text(text).to_lowercase();

@@ -11,12 +11,14 @@ pub(crate) fn printed_location(line: &str) -> Option<&str> {
 
 /// The lines of a node's output that follow the first line of its panic at `location`: the message, and perhaps a
 /// backtrace.
+#[cfg(feature = "test")]
 pub(crate) fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
     const MOST: usize = 200;
     let behind = output.skip_while(|line| !line.contains(location)).skip(1);
     behind.take_while(|line| !line.contains("panicked at")).take(MOST).collect::<Vec<_>>().join("\n")
 }
 
+#[cfg(feature = "test")]
 pub(crate) fn has_backtrace(lines: &str) -> bool {
     lines.contains("stack backtrace:")
 }

@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use crate::harness::declare::is_test_executable;
-use crate::os::thread::{self, Functions};
+use crate::os::functions::{Functions, callers};
 
 /// The symbol of the function through which libtest calls every test, in both mangling schemes. The function is never
 /// inlined, because it marks the end of short backtraces.
@@ -57,7 +57,7 @@ pub(super) fn prints_result() -> bool {
 }
 
 fn is_caller(functions: &Functions) -> bool {
-    thread::callers().into_iter().any(|address| functions.contain(address))
+    callers().into_iter().any(|address| functions.contain(address))
 }
 
 /// Whether the command line selects this test by its exact name, as nextest does. If so, no symbol lookup is needed.

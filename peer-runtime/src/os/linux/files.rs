@@ -1,12 +1,11 @@
-//! Accesses the descriptors of other processes, and defines flags for descriptors that are passed between processes.
+//! Lists the descriptors of other processes, and defines flags for descriptors that are passed between processes.
 
-use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use rustix::fs::OFlags;
 use rustix::net::RecvFlags;
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
@@ -21,19 +20,4 @@ pub(crate) fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let open = open.filter(|fd| fd.metadata().is_ok_and(|link| link.mode() & libc::S_IWUSR != 0));
     open.filter_map(|fd| Some((fd.file_name().to_str()?.parse().ok()?, fs::read_link(fd.path()).ok()?, fd.path())))
         .collect()
-}
-
-/// The standard error of the parent process, unless this process shares it.
-pub(crate) fn stderr_of_parent() -> Option<File> {
-    let parent = getppid()?;
-    let path = format!("/proc/{}/fd/2", parent.as_raw_nonzero());
-    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata("/proc/self/fd/2").ok()?);
-    if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
-        return None;
-    }
-    // Duplicate the descriptor of a regular file: a reopened file would have its own offset, so the parent would
-    // overwrite our text. Also duplicate a socket, which cannot be reopened.
-    let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
-    let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
-    (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
 }

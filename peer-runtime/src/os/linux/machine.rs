@@ -3,6 +3,7 @@
 use std::fs;
 
 /// Returns how many bytes of memory are available to new processes.
+#[cfg(feature = "test")]
 pub(crate) fn available_memory() -> Option<u64> {
     let read = |path| fs::read_to_string(path).unwrap_or_default();
     // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
@@ -12,6 +13,7 @@ pub(crate) fn available_memory() -> Option<u64> {
 }
 
 /// `MemAvailable` of `/proc/meminfo`, which is in KiB.
+#[cfg(feature = "test")]
 fn available(meminfo: &str) -> Option<u64> {
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     line.trim().trim_end_matches("kB").trim().parse::<u64>().ok()?.checked_mul(1 << 10)
@@ -24,6 +26,7 @@ pub(crate) fn out_of_memory_kills() -> u64 {
 }
 
 /// Where the kernel writes core files, as core(5) describes.
+#[cfg(feature = "harness")]
 pub(crate) fn core_pattern() -> Option<String> {
     Some(fs::read_to_string("/proc/sys/kernel/core_pattern").ok()?.trim_end().to_owned())
 }

@@ -77,6 +77,7 @@ pub(crate) fn new_tag(number: u64) -> ProcessTag {
 }
 
 /// Whether this process descends from a peer, which is the case if it has a tag.
+#[cfg(feature = "test")]
 pub(crate) fn is_below_a_peer() -> bool {
     let limit = getrlimit(Resource::Locks);
     process_tag::is_tag(limit.current, limit.maximum)

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::{fs, io};
 
+#[cfg(hosts)]
 use peer_base::util::name;
 
 /// Whether the kernel lists a UDP socket with this local port.
@@ -38,10 +39,12 @@ fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
 }
 
 /// The interface that has the default route.
+#[cfg(hosts)]
 pub(crate) fn default_interface() -> Option<String> {
     default_route(&fs::read_to_string("/proc/net/route").ok()?).map(str::to_owned)
 }
 
+#[cfg(hosts)]
 fn default_route(routes: &str) -> Option<&str> {
     routes.lines().find_map(|route| {
         let mut columns = route.split_whitespace();
@@ -51,6 +54,7 @@ fn default_route(routes: &str) -> Option<&str> {
 
 /// Returns a string that identifies the network namespace. Processes that share a loopback interface get the same
 /// string.
+#[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
     let kernel = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
     format!("{kernel}{}", fs::read_link("/proc/self/ns/net").unwrap_or_default().display())
@@ -65,6 +69,11 @@ mod tests {
         assert_eq!([ephemeral("32768\t60999\n"), ephemeral("")], [Some(32_768..=60_999), None]);
         assert_eq!(reserved("20000,61000-61009\n"), [20_000..=20_000, 61_000..=61_009]);
         assert_eq!(reserved("\n"), []);
+    }
+
+    #[cfg(hosts)]
+    #[test]
+    fn the_default_route_is_found() {
         assert_eq!(default_route("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"), Some("eth0"));
     }
 }

@@ -1,9 +1,7 @@
 //! Stubs for the features that POSIX does not provide. The book's page on platforms lists the consequences.
 
-use std::fs::File;
 use std::io;
 use std::ops::RangeInclusive;
-use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 
 // Optional information. These stubs return a neutral value.
@@ -17,6 +15,7 @@ pub(crate) fn read_limits(_: &[u32]) -> Vec<crate::os::limits::Limits> {
     Vec::new()
 }
 
+#[cfg(feature = "test")]
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }
@@ -25,6 +24,7 @@ pub(crate) fn out_of_memory_kills() -> u64 {
     0
 }
 
+#[cfg(feature = "harness")]
 pub(crate) fn core_pattern() -> Option<String> {
     None
 }
@@ -41,7 +41,8 @@ pub(crate) fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     Vec::new()
 }
 
-pub(crate) fn stderr_of_parent() -> Option<File> {
+#[cfg(feature = "test")]
+pub(crate) fn stderr_of_parent() -> Option<std::fs::File> {
     None
 }
 
@@ -59,7 +60,8 @@ pub(crate) fn is_listed_for_udp(_: u16) -> io::Result<bool> {
 
 // Unsupported operations, which return an error.
 
-pub(crate) fn is_connected_to(_: &OwnedFd, _: u32) -> io::Result<bool> {
+#[cfg(feature = "erlang")]
+pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bool> {
     let why = "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }

@@ -1,18 +1,14 @@
-//! Names and locks that the processes of one user share: files with a `flock`.
+//! Names that the processes of one user share: files with a `flock`.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use crate::os::unix::secure_dir;
-
-/// The interval for polling a lock. macOS cannot lock a fifo, and no event reports that a plain file was unlocked.
-pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
 pub(crate) struct NameLease {
@@ -45,9 +41,4 @@ impl Drop for NameLease {
         // A failed removal is harmless: the file is unlocked when it is closed, which frees the name.
         let _ = fs::remove_file(&self.path);
     }
-}
-
-pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
-    // Use a different file name, because a glibc build on the same machine expects a fifo at `path`.
-    access.write(true).create(true).custom_flags(libc::O_NOFOLLOW).open(path.with_extension("lock"))
 }

@@ -115,6 +115,7 @@ pub(crate) fn new_tag(number: u64) -> ProcessTag {
     process_tag::make(number, None)
 }
 
+#[cfg(feature = "test")]
 pub(crate) fn is_below_a_peer() -> bool {
     env::var_os(TAGS).is_some()
 }

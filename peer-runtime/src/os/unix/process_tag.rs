@@ -30,6 +30,7 @@ pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
 }
 
 /// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
+#[cfg(any(test, all(feature = "test", linux_backend)))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
     soft.is_some_and(|soft| soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard))
 }

@@ -163,11 +163,6 @@ impl Process {
         }
     }
 
-    /// Records the relay's report that the process was killed for lack of memory.
-    pub(crate) fn host_ran_out_of_memory(&self) {
-        self.ran_out_of_memory.store(true, Ordering::Release);
-    }
-
     /// Returns the keeper's error if the process ended because its keeper failed.
     pub(crate) fn keeper_error(&self) -> Option<&str> {
         self.keeper_error.get().map(String::as_str)
@@ -188,6 +183,7 @@ impl Process {
     }
 
     /// Returns a note on how tracing may have changed the process's behaviour, and how to turn tracing off.
+    #[cfg(any(hosts, feature = "test"))]
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         self.crash_watch.get().map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
@@ -199,11 +195,6 @@ impl Process {
             Some(watch) => watch.report(reason).await,
             None => self.far_crash.get().cloned(),
         }
-    }
-
-    /// Records the crash location that the relay has reported for this process.
-    pub(crate) fn crashed_on_host(&self, report: CrashReport) {
-        self.far_crash.get_or_init(|| report);
     }
 
     /// Whether a signal has stopped the process.
@@ -307,5 +298,19 @@ impl Process {
             exit.get_or_insert(reason);
             is_new
         });
+    }
+}
+
+// For the reports of a relay about a process on its host.
+#[cfg(hosts)]
+impl Process {
+    /// Records the relay's report that the process was killed for lack of memory.
+    pub(crate) fn host_ran_out_of_memory(&self) {
+        self.ran_out_of_memory.store(true, Ordering::Release);
+    }
+
+    /// Records the crash location that the relay has reported for this process.
+    pub(crate) fn crashed_on_host(&self, report: CrashReport) {
+        self.far_crash.get_or_init(|| report);
     }
 }

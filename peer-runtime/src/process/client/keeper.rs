@@ -56,6 +56,7 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
 /// ended the parent test runner.
+#[cfg(feature = "harness")]
 pub(crate) fn interrupted() {
     INTERRUPTED.store(true, Ordering::SeqCst);
     let current = CURRENT.lock().clone();

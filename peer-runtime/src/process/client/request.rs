@@ -31,6 +31,7 @@ pub(crate) enum Output {
     /// The origin's own standard output and standard error.
     Inherited,
     /// Like `Console`, but standard input is a socket on which the process also sends replies.
+    #[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only the switch of a network needs it"))]
     Duplex,
 }
 

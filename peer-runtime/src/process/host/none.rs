@@ -9,7 +9,9 @@ use crate::api::options::StartOptions;
 use crate::api::peer_ip::HostAddress;
 use crate::diag::boot::{HostFailure, HostProblem};
 use crate::process::client::{self, SpawnRequest, Spawned};
-use crate::util::files::{CopiedFile, FetchedFile, Placed};
+#[cfg(feature = "harness")]
+use crate::util::files::FetchedFile;
+use crate::util::files::{CopiedFile, Placed};
 
 #[derive(Debug)]
 pub(crate) enum HostConnection {}
@@ -45,6 +47,7 @@ impl HostConnection {
 pub(crate) enum HostLease {}
 
 impl HostLease {
+    #[cfg(feature = "harness")]
     pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
         match *self {}
     }
@@ -53,15 +56,19 @@ impl HostLease {
         None
     }
 
+    pub(crate) async fn leave(self) {
+        match self {}
+    }
+}
+
+// For the end of a test's scope.
+#[cfg(feature = "test")]
+impl HostLease {
     pub(crate) fn has_own_dir(&self) -> bool {
         match *self {}
     }
 
     pub(crate) async fn try_leave(self) -> Result<(), String> {
-        match self {}
-    }
-
-    pub(crate) async fn leave(self) {
         match self {}
     }
 

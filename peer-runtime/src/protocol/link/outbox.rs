@@ -88,6 +88,7 @@ impl Outbox {
     }
 
     /// Makes `encoder` translate all frames that are sent from now on.
+    #[cfg(feature = "erlang")]
     pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
         // `set` cannot fail: this method is called once, before anything is sent.
         let _ = self.dialect.set(Box::new(encoder));

@@ -100,6 +100,7 @@ impl Listener {
 
     /// Waits for the first connection from the process `pid` or one of its descendants, and returns the read and write
     /// halves. Connections from other processes are refused.
+    #[cfg(feature = "erlang")]
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
         loop {
             let socket = self.arrival().await?;

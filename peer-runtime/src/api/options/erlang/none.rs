@@ -5,6 +5,7 @@ use std::fmt;
 use peer_node::diag::error::Error;
 
 #[derive(Clone)]
+#[allow(unreachable_pub, reason = "the real type is exported")]
 pub enum Erlang {}
 
 impl Erlang {

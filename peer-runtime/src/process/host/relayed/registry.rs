@@ -2,6 +2,7 @@
 //! separate host for each peer.
 
 use std::io;
+#[cfg(feature = "test")]
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,6 +16,7 @@ use crate::api::options::{Host, Launcher, StartOptions};
 use crate::diag::boot::HostFailure;
 use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
+#[cfg(feature = "harness")]
 use crate::util::files::FetchedFile;
 
 /// How long an exiting process waits for its connections to other hosts to close.
@@ -122,6 +124,7 @@ pub(crate) extern "C" fn leave_all() {
 #[derive(Clone, Debug)]
 pub(crate) struct HostLease {
     key: Key,
+    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the end of a test reads it"))]
     has_own_dir: bool,
 }
 
@@ -131,21 +134,10 @@ impl HostLease {
         Some(Self { key: Key::of(options)?, has_own_dir: options.own_dir })
     }
 
-    pub(crate) fn has_own_dir(&self) -> bool {
-        self.has_own_dir
-    }
-
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
+    #[cfg(feature = "harness")]
     pub(crate) async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
         existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
-    }
-
-    /// If a host was created just for this peer, removes that host and waits until it is gone.
-    pub(crate) async fn try_leave(self) -> Result<(), String> {
-        match self.take_own_host() {
-            Some(connection) => connection.finish().await,
-            None => Ok(()),
-        }
     }
 
     /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no report.
@@ -160,6 +152,22 @@ impl HostLease {
         let mut hosts = HOSTS.lock();
         let at = hosts.iter().position(|(known, _)| *known == self.key)?;
         hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()
+    }
+}
+
+// For the end of a test's scope.
+#[cfg(feature = "test")]
+impl HostLease {
+    pub(crate) fn has_own_dir(&self) -> bool {
+        self.has_own_dir
+    }
+
+    /// If a host was created just for this peer, removes that host and waits until it is gone.
+    pub(crate) async fn try_leave(self) -> Result<(), String> {
+        match self.take_own_host() {
+            Some(connection) => connection.finish().await,
+            None => Ok(()),
+        }
     }
 
     /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns its location, such

@@ -1,0 +1,21 @@
+//! Accesses the standard error of the parent process.
+
+use std::fs::{self, File, OpenOptions};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
+
+/// The standard error of the parent process, unless this process shares it.
+pub(crate) fn stderr_of_parent() -> Option<File> {
+    let parent = getppid()?;
+    let path = format!("/proc/{}/fd/2", parent.as_raw_nonzero());
+    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata("/proc/self/fd/2").ok()?);
+    if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
+        return None;
+    }
+    // Duplicate the descriptor of a regular file: a reopened file would have its own offset, so the parent would
+    // overwrite our text. Also duplicate a socket, which cannot be reopened.
+    let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
+    let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
+    (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
+}

@@ -1,0 +1,15 @@
+//! Locks that the processes of one user share: files with a `flock`.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+/// The interval for polling a lock. macOS cannot lock a fifo, and no event reports that a plain file was unlocked.
+pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
+
+pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
+    // Use a different file name, because a glibc build on the same machine expects a fifo at `path`.
+    access.write(true).create(true).custom_flags(libc::O_NOFOLLOW).open(path.with_extension("lock"))
+}
