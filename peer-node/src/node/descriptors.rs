@@ -82,17 +82,20 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
 }
 
 /// Copies standard error.
+#[cfg(feature = "erlang")]
 pub(super) fn copy_errors() -> io::Result<OwnedFd> {
     set_aside(stdio::stderr())
 }
 
 /// Makes standard input empty.
+#[cfg(feature = "erlang")]
 pub(super) fn empty_input() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
 /// Redirects standard output and standard error to a new pipe. Returns a duplicate of the original standard output if
 /// `carries_frames` is set, and the read end of the pipe.
+#[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };
     let (read, write) = io::pipe()?;
