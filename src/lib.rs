@@ -1,8 +1,9 @@
-//! OTP's [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common Test's `?CT_PEER` for Rust.
+//! Tests Rust systems as real processes, and injects faults into those processes, their network and their disks.
 //!
 //! `peer` starts real processes as *nodes* of a Rust test and calls Rust functions inside them. When the test ends, its
-//! nodes end, and so does everything that they started. When the test fails, the report says which node failed first,
-//! where and why.
+//! nodes end, and so do all processes that they started. When the test fails, the report says which node failed first,
+//! where and why. The API follows OTP's [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common
+//! Test's `?CT_PEER`.
 //!
 //! ```no_run
 //! use peer::prelude::*;
@@ -28,11 +29,12 @@
 //! A node is the executable of its origin, started again. It needs no setup, since it serves calls before any `main`
 //! runs. [`Peer::call`] checks the types of a call, and needs a node of the same build.
 //!
-//! The option [`exec`](StartOptions::exec) starts another executable as a node. Its `main` begins with [`node::enter`].
-//! [`Peer::apply`] calls its functions by name.
+//! The option [`exec`](StartOptions::exec) starts another executable as a node. That executable depends on the
+//! crate `peer-node`, and its `main` begins with `peer_node::enter()`. [`Peer::apply`] calls its functions by name.
 //!
 //! # Other programs
-//! The option [`program`](StartOptions::program) starts any other program as a peer. It takes no calls. Like a node, it
+//! The option [`program`](StartOptions::program) starts any other program as a peer. Such a peer has no remote functions.
+//! Like a node, it
 //! is linked to its scope and has a name, a console, a state and an exit status. [`Ready`] sets when it counts as
 //! started.
 //!
@@ -72,20 +74,25 @@
 //! [`Rank`] of its node.
 //!
 //! # Features
-//! - `harness` (default): everything except `junit`, `stacks`, `hosts` and `erlang`, with [`main!`]. It includes `test`.
-//! - `test`: tests under stock libtest and nextest. Use it with `default-features = false`.
-//! - `node`: an executable that can be a node, without any test harness. It contains [`node`], [`remote`], mailboxes
-//!   and barriers: `peer = { path = "../peer", default-features = false, features = ["node"] }`.
-//! - `junit`: the flag `--junit PATH` of [`main!`].
-//! - `stacks` (default): reports name the line at which a node hangs or crashes.
-//! - `hosts`: nodes on other hosts, with the option [`on`](StartOptions::on).
-//! - `erlang`: nodes of Erlang and Elixir, and nodes that Erlang starts.
+//! The documentation of an item names the feature that it needs.
+//!
+//! | feature | adds |
+//! |---|---|
+//! | `test` | `#[peer_test]`, groups and hooks, under stock libtest and nextest |
+//! | `harness` (default) | the parallel harness [`main!`]; includes `test` |
+//! | `stacks` (default) | the source line at which a node hangs or crashes; includes `harness` |
+//! | `junit` | the flag `--junit PATH` of [`main!`]; includes `harness` |
+//! | `faults` | network faults, power loss, the nemesis and checked histories; includes `test` |
+//! | `hosts` | nodes on other hosts, with the option [`on`](StartOptions::on) |
+//! | `erlang` | Erlang and Elixir nodes, and Rust nodes that Erlang starts |
+//! | `node` | nothing; with `default-features = false`, it marks the dependency of a server. Prefer the crate `peer-node` |
 //!
 //! # Limits
-//! Only Linux has all features. Containers, remote processes and processes of other users that a peer starts can survive
-//! it. The README links to the details.
+//! Only Linux has all features. If a peer itself starts containers, remote processes or processes of other users, those can
+//! survive the test. The README links to the details.
 
 #![cfg_attr(not(feature = "harness"), allow(rustdoc::broken_intra_doc_links, reason = "some links need `harness`"))]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(doctest)]
 mod book;
@@ -198,7 +205,7 @@ macro_rules! ct_peer_name {
 /// Defines the `main` of a test target with `harness = false`. It runs all `#[peer_test]`s and [groups](peer_group) of
 /// the target in parallel.
 ///
-/// It takes the arguments of libtest, and more: `--help` lists them. The book describes the flags
+/// It accepts the flags of libtest and further ones, which `--help` lists. The book describes the flags
 /// (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and slots (`docs/src/groups.md`).
 ///
 /// # Time limits
@@ -207,7 +214,7 @@ macro_rules! ct_peer_name {
 /// The order is: test, innermost group, suite, 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
 ///
 /// # Panics and output
-/// The report of a failed test contains the panics of its threads: message, place, and with `RUST_BACKTRACE=1` the
+/// The report of a failed test contains the panics of its threads: message, source location, and with `RUST_BACKTRACE=1` the
 /// backtrace. With `--nocapture` they are also printed at once. The previous panic hook prints panics of threads that
 /// belong to no test. A panic hook that a test sets is still called.
 ///

@@ -2,7 +2,7 @@
 //! node, and the plain data of diagnostics.
 //!
 //! This crate has no features, so it is the same in a server and in a test. Use it only through `peer` or `peer-node`:
-//! its own interface changes without notice. The modules are listed in the order in which they may import each other.
+//! its own interface changes without notice. A module imports only those declared above it.
 
 #[cfg(not(any(target_os = "linux", target_os = "macos")))]
 compile_error!("among Unix systems, `peer` supports only Linux and macOS");

@@ -39,7 +39,7 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-// The hidden modules are the interface to `peer-runtime`. They are listed in the order in which they may import each other.
+// The hidden modules are the interface to `peer-runtime`. A module imports only those declared above it.
 #[cfg(all(unix, feature = "erlang"))]
 #[doc(hidden)]
 pub use peer_etf as term;

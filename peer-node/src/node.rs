@@ -104,7 +104,7 @@ impl Node {
     ///
     /// A test may stop the node right after this call, so register stop hooks, call [`stopping`] or install a SIGTERM
     /// handler first. If main does one of these just after the call instead,
-    /// [`Shutdown::Graceful`](crate::Shutdown::Graceful) still waits for it, until 500 ms after main first blocks. The
+    /// `Shutdown::Graceful` still waits for it, until 500 ms after main first blocks. The
     /// kernel can also block a busy thread, so do not rely on more than 500 ms.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
@@ -134,7 +134,7 @@ pub fn name() -> String {
     name::own()
 }
 
-/// The IP address at which the test and other nodes reach this process. [`Peer::ip`](crate::Peer::ip) returns the same
+/// The IP address at which the test and other nodes reach this process. `Peer::ip` returns the same
 /// address in the origin. It is the value of `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1 by default.
 ///
 /// ```

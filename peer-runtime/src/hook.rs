@@ -6,7 +6,7 @@ use std::sync::Arc;
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::{Mailboxes, Message};
 use peer_node::diag::error::Error;
-use peer_node::node::extension::{Extension, PEER_EXTENSIONS};
+use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
 #[cfg(feature = "test")]
 use peer_node::protocol::registry;
 
@@ -63,9 +63,15 @@ impl Extension for Runtime {
 
     /// Unlike the standard library, this reads only the debug information that the captured frames need.
     #[cfg(stacks)]
-    fn capture_stack(&self) -> peer_node::node::extension::CapturedStack {
+    fn capture_stack(&self) -> CapturedStack {
         let stack = peer_inspect::OwnStack::take();
         Box::new(move || stack.path())
+    }
+
+    /// Without the feature `stacks`, a test pays nothing for source locations.
+    #[cfg(not(stacks))]
+    fn capture_stack(&self) -> CapturedStack {
+        Box::new(|| None)
     }
 }
 

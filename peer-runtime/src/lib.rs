@@ -1,7 +1,6 @@
-//! Implementation detail of the `peer` crate: nodes, control connections and the harness.
+//! Implementation detail of the `peer` crate: the origin, the keeper, scopes, faults and the test harness.
 //!
-//! Use this crate only through `peer`: its own interface changes without notice. Modules are listed in the order in
-//! which they may import each other.
+//! Use this crate only through `peer`: its own interface changes without notice. A module imports only those declared above it.
 
 mod util;
 
@@ -58,7 +57,7 @@ pub mod node {
     };
 }
 
-/// Erlang: its terms, its nodes, and this process as one of them.
+/// Erlang terms, Erlang nodes as peers, and this process as a node of an Erlang cluster.
 ///
 /// ```
 /// use peer::erlang::{Atom, Term};

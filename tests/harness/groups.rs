@@ -135,7 +135,11 @@ fn a_panic_is_reported_with_its_test() {
     assert_eq!(many.stdout.matches("  of three").count(), 255, "{}", many.text());
     let traced = run(groups(&["--exact", "panics::fails_by_itself"]).env("RUST_BACKTRACE", "1"));
     traced.says(&["  no quorum\n  of three\n  backtrace:\n", "suite_groups::panics::ask_for_a_quorum\n"]);
-    assert!(!traced.text().contains("peer_runtime::"), "{}", traced.text());
+    assert!(
+        !["peer_runtime::", "peer_node::", "peer_base::"].iter().any(|own| traced.text().contains(own)),
+        "{}",
+        traced.text()
+    );
     let shown = run(&mut groups(&["--exact", "panics::catches_it", "--nocapture"])).passed();
     assert!(shown.stderr.contains("panicked at tests/suites/groups/panics.rs:"), "{}", shown.stderr);
 }

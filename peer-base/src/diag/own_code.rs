@@ -1,13 +1,33 @@
 //! Recognises the functions and types of `peer` itself by their paths, in stacks and in debug information.
 
-/// The crates of `peer` whose code runs in a node or a test. A module has the same path in whichever crate it is, and
-/// servers that were built with earlier releases have all modules in `peer_runtime`.
-pub(crate) const CRATES: [&str; 6] =
-    ["peer_base", "peer_etf", "peer_history", "peer_inspect", "peer_node", "peer_runtime"];
+/// The crates of `peer` whose code runs in a node or a test, each with its top-level modules. No list means all modules.
+///
+/// A user's own crate may well be named `peer-node`, so the crate name alone proves nothing there. A module has the same
+/// path in whichever crate it is. Servers that were built with earlier releases have all modules in `peer_runtime`.
+const CRATES: [(&str, &[&str]); 6] = [
+    ("peer_base", &["diag", "os", "util"]),
+    ("peer_etf", &[]),
+    ("peer_history", &[]),
+    ("peer_inspect", &[]),
+    ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
+    ("peer_runtime", &[]),
+];
+
+/// Whether `rest`, a path within the crate `name`, is in a module of `peer`.
+fn is_own(name: &str, rest: &str) -> bool {
+    let module = rest.split([':', '/', '.']).next().unwrap_or_default();
+    CRATES.iter().any(|(own, modules)| *own == name && (modules.is_empty() || modules.contains(&module)))
+}
+
+/// Whether a source file belongs to a crate of `peer`.
+pub(crate) fn is_own_file(path: &str) -> bool {
+    path.rsplit_once("/src/")
+        .is_some_and(|(folder, rest)| is_own(&folder.rsplit('/').next().unwrap_or_default().replace('-', "_"), rest))
+}
 
 /// Whether `path` begins with a crate of `peer`, followed by `module`. An empty `module` matches the whole crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
-    path.split_once("::").is_some_and(|(name, rest)| CRATES.contains(&name) && rest.starts_with(module))
+    path.split_once("::").is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
 }
 
 /// Like [`starts_with`], but at any position, such as in a generic argument or in `<T as Trait>::method`.
@@ -29,8 +49,11 @@ mod tests {
 
     #[test]
     fn similar_names_of_a_user_are_not_ours() {
-        for path in ["my_peer_node::node::lead", "p2p::peer_node::node::lead", "peer_nodes::node::lead"] {
+        for path in
+            ["my_peer_node::node::lead", "p2p::peer_node::node::lead", "peer_nodes::node::lead", "peer_node::main"]
+        {
             assert!(!mentions(path, ""), "{path}");
         }
+        assert!(!is_own_file("/p2p/peer-node/src/main.rs") && is_own_file("/peer/peer-node/src/node/serve.rs"));
     }
 }

@@ -19,16 +19,8 @@ const LIBRARIES: [&str; 11] = [
     "peer",
 ];
 
-/// Path fragments that identify this crate's sources and cargo's git checkouts.
-const FOLDERS: [&str; 7] = [
-    "/peer-base/src/",
-    "/peer-etf/src/",
-    "/peer-history/src/",
-    "/peer-inspect/src/",
-    "/peer-node/src/",
-    "/peer-runtime/src/",
-    "/git/checkouts/",
-];
+/// The folder into which cargo clones git dependencies.
+const CHECKOUTS: &str = "/git/checkouts/";
 
 /// Path fragments that identify the standard library, tokio, and crates that cargo downloads. They apply only outside
 /// the workspace, because a workspace may use the same names.
@@ -68,7 +60,9 @@ impl StackFrame {
         // In `<T as kv::Store>::put`, the crate name comes from the trait's path.
         let name = path.split_once("::").and_then(|(first, _)| first.rsplit([' ', '[', '(']).next());
         let is_user = name.is_some_and(|name| {
-            !LIBRARIES.contains(&name) && !own_code::CRATES.contains(&name) && !is_dependency(name)
+            !LIBRARIES.contains(&name)
+                && !path.find(name).is_some_and(|at| own_code::starts_with(&path[at..], ""))
+                && !is_dependency(name)
         });
         Self { is_user: is_user && !is_generated(&function), function, location: None }
     }
@@ -111,7 +105,8 @@ pub fn is_users_file(file: &str, root: &str) -> bool {
     };
     path.ends_with(".rs")
         && !path.starts_with("/rustc/")
-        && !FOLDERS.iter().any(|folder| path.contains(folder))
+        && !path.contains(CHECKOUTS)
+        && !own_code::is_own_file(&path)
         && !path.match_indices("/src/").any(|(at, _)| released_package(&path[..at]).is_some())
         && !FOLDERS_OUTSIDE.iter().any(|folder| is_outside && path.contains(folder))
         && !is_built

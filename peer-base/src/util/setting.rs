@@ -40,7 +40,7 @@ pub fn is_off(text: &str) -> bool {
     switch(text) == Ok(false)
 }
 
-/// Returns an error message for each variable in [`SWITCHES`] whose value means neither on nor off.
+/// Returns an error message for each variable in `SWITCHES` whose value means neither on nor off.
 pub fn invalid_switches() -> impl Iterator<Item = String> {
     SWITCHES.iter().filter_map(|name| variable(name, switch).err())
 }

@@ -99,16 +99,16 @@ pub const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
 const HEARTBEAT: Duration = Duration::from_secs(5);
 /// The heartbeat interval while a debugger may stop nodes. It is so long that heartbeats are effectively off.
 const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
-/// The environment variable that sets [`HEARTBEAT`], in milliseconds. Only the tests of this project use it.
+/// The environment variable that sets `HEARTBEAT`, in milliseconds. Only the tests of this project use it.
 const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub const HEARTBEATS_MISSED: u32 = 3;
 /// The times after a test's start at which the first three reports say that it is still running.
 pub(crate) const LONG_TEST: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(60)];
-/// The interval between further reports, after the last report in [`LONG_TEST`].
+/// The interval between further reports, after the last report in `LONG_TEST`.
 pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
 /// Returns the running time at which a long test is reported next, given that `reports` reports were already made. The
-/// schedule is [`LONG_TEST`], and then every [`LONG_TEST_EACH`].
+/// schedule is `LONG_TEST`, and then every `LONG_TEST_EACH`.
 pub fn long(reports: u32) -> Duration {
     let [first, second, third] = LONG_TEST;
     match reports {
@@ -219,12 +219,12 @@ pub fn debugged() -> Option<&'static str> {
     DEBUGGED.as_deref()
 }
 
-/// The time between two heartbeats: [`HEARTBEAT`], unless a test sets another one.
+/// The time between two heartbeats: `HEARTBEAT`, unless a test sets another one.
 pub fn heartbeat() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { beat() }
 }
 
-/// The default `net_ticktime`: [`TICKTIME`], unless a debugger may hold a node.
+/// The default `net_ticktime`: `TICKTIME`, unless a debugger may hold a node.
 pub fn ticktime() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
 }

@@ -104,7 +104,7 @@ pub trait BarrierGate: Send + Sync {
 
 /// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is first polled.
 ///
-/// [`peer::barrier`](crate::barrier) and [`Peer::barrier`](crate::Peer::barrier) create this future. It waits up to 30
+/// [`peer::barrier`](crate::barrier) and `Peer::barrier` create this future. It waits up to 30
 /// s, unless [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
 ///
 /// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin
@@ -115,7 +115,7 @@ pub trait BarrierGate: Send + Sync {
 /// # Errors
 /// `is_barrier` is true for every error. All waiting participants get the same error at once, and the barrier name can
 /// then be used again. The wait fails if:
-/// - a participant goes down (`down_reason`), even by [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart);
+/// - a participant goes down (`down_reason`), even by `Peer::stop` or `Peer::restart`;
 /// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and what the missing
 ///   participants are doing;
 /// - the participants disagree on who takes part. The error shows the setting of each;

@@ -274,7 +274,7 @@ impl Error {
         self.0.kind == ErrorKind::NameInUse
     }
 
-    /// Whether the [`release`](crate::StartOptions::release) of OTP is not installed. Common Test's `not_available`.
+    /// Whether the `StartOptions::release` of OTP is not installed. Common Test's `not_available`.
     pub fn is_not_available(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NotAvailable)
     }
@@ -305,7 +305,7 @@ impl Error {
         matches!(self.0.kind, ErrorKind::BootFailed { .. })
     }
 
-    /// Whether a message exceeded the limit of the connection, [`frame_limit`](crate::StartOptions::frame_limit).
+    /// Whether a message exceeded the limit of the connection, `StartOptions::frame_limit`.
     pub fn is_too_large(&self) -> bool {
         self.0.kind == ErrorKind::TooLarge
     }

@@ -15,7 +15,7 @@ static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 /// node waits for its origin, and for the other nodes in its origin's scope.
 ///
 /// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
-/// peers with [`Peer::barrier`](crate::Peer::barrier).
+/// peers with `Peer::barrier`.
 ///
 /// # Errors
 /// See [`Barrier`]; `is_noscope` on a thread of a test executable that belongs to no test; `is_bad_option` for a name

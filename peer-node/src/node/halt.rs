@@ -120,7 +120,7 @@ fn end_group() {
     }
 }
 
-/// Registers `hook` to run when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful). Hooks run
+/// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run
 /// in reverse order of registration, and must finish within the time-out of that policy. Then the node halts, unless it
 /// uses [`stopping`].
 ///
@@ -146,7 +146,7 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
     plan(|plan| plan.hooks.push(Box::new(hook)));
 }
 
-/// Completes when this node is stopped with [`Shutdown::Graceful`](crate::Shutdown::Graceful), after its stop hooks.
+/// Completes when this node is stopped with `Shutdown::Graceful`, after its stop hooks.
 /// Use it in the `select!` of a server, or as the shutdown signal of a framework. After the first call of this
 /// function, main must end the process itself, in the time that the policy gives. In a process that is not a node, it
 /// never completes.

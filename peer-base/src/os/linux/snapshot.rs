@@ -27,7 +27,7 @@ impl Snapshot {
 
     /// Returns the first argument of the system call `call`, if the thread is currently in that call.
     pub fn argument_of(&self, call: libc::c_long) -> Option<u64> {
-        (self.call[0].cast_signed() == call).then_some(self.call[1])
+        (self.call[0] == call as u64).then_some(self.call[1])
     }
 
     pub fn for_unwinding(&self) -> Registers {

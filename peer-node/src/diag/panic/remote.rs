@@ -58,7 +58,7 @@ impl RemotePanic {
 
     /// The remote backtrace as text, without the frames of this crate.
     ///
-    /// The first call fetches the backtrace from the node, which may take a second. [`Peer::stop`](crate::Peer::stop)
+    /// The first call fetches the backtrace from the node, which may take a second. `Peer::stop`
     /// and the end of the scope fetch the backtrace before they stop the node. The text is empty if the node goes down
     /// in any other way before the first call.
     pub fn backtrace(&self) -> &str {

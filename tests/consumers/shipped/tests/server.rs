@@ -16,7 +16,7 @@ async fn it_answers_calls_and_stops_in_order() -> peer::Result {
     let name: String = server.apply("shipped", "name", ()).await?;
     assert_eq!(name, server.node());
     server.stop().await?;
-    assert!(server.output().contains("stopped in order"), "{}", server.output());
+    server.wait_for_line("stopped in order").await?;
     Ok(())
 }
 
