@@ -21,7 +21,8 @@ pub fn encode<C: Checker>(operations: &[Op<C>]) -> Result<Vec<u8>> {
     if let Some((operation, _)) = operations.iter().zip(decode::<C>(&bytes)?).find(differs) {
         let operation = C::describe(&operation.input, operation.output());
         return Err(Error::other(format!(
-            "`{operation}` would be loaded back as another operation; use an enum as its value type"
+            "`{operation}` would be loaded back as another operation if the history were saved; use an enum as the \
+             type of the operation's values"
         )));
     }
     Ok(bytes)
@@ -32,15 +33,18 @@ pub fn decode<C: Checker>(bytes: &[u8]) -> Result<Vec<Op<C>>> {
     let invalid = |why: &str| Error::new(ErrorKind::InvalidData, why);
     let rest =
         bytes.strip_prefix(MAGIC).ok_or_else(|| invalid("the file is not a saved history like `history.bin`"))?;
-    let rest = rest.strip_prefix(VERSION).ok_or_else(|| invalid("its format version is not 1; update `peer`"))?;
+    let rest = rest
+        .strip_prefix(VERSION)
+        .ok_or_else(|| invalid("the history file's format version is not 1; update `peer`"))?;
     let mut decoder = rmp_serde::Deserializer::from_read_ref(rest);
     decoder.set_max_depth(DEPTH);
-    let operations = Vec::<Op<C>>::deserialize(&mut decoder)
-        .map_err(|error| invalid(&format!("it is damaged, or was saved with another checker: {error}")))?;
+    let operations = Vec::<Op<C>>::deserialize(&mut decoder).map_err(|error| {
+        invalid(&format!("the history file is damaged, or was saved with another checker: {error}"))
+    })?;
     let is_possible =
         |operation: &Op<C>| operation.begin <= operation.end && u32::try_from(operation.end.as_secs()).is_ok();
     if !operations.iter().all(is_possible) || !operations.is_sorted_by_key(|operation| operation.begin) {
-        return Err(invalid("it is damaged: its times are out of order"));
+        return Err(invalid("the history file is damaged: its times are out of order"));
     }
     Ok(operations)
 }

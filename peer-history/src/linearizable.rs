@@ -60,10 +60,12 @@ pub(super) fn check<I, O>(operations: &[&Operation<I, O>], mut machine: impl Tra
         Searched::Found => Finding::Valid,
         Searched::OutOfSteps => Finding::OutOfSteps,
         Searched::OutOfTime => Finding::Undecided(
-            "the search ran out of time; use more keys, fewer clients and unique values, or raise `time_limit`",
+            "the linearizability search ran out of time; use more keys, fewer clients and unique values, or raise \
+             `time_limit`",
         ),
         Searched::OutOfMemory => Finding::Undecided(
-            "the search ran out of memory; use more keys, fewer clients and unique values, or raise `memory_limit`",
+            "the linearizability search ran out of memory; use more keys, fewer clients and unique values, or raise \
+             `memory_limit`",
         ),
         Searched::Impossible(wrong, states) => {
             let mut clues = vec![(wrong, "impossible".to_owned())];

@@ -103,7 +103,8 @@ impl<T: Debug + Eq + Hash> Elements<'_, T> {
             |read: usize| acknowledged.iter().all(|(add, _)| self.operations[*add].precedes(self.operations[read]));
         let Some(&(read, elements)) = self.reads.last().filter(|(read, _)| is_final(*read)) else {
             return Finding::Undecided(
-                "no read succeeded after the last add; read the set when the workload has ended",
+                "no read succeeded after the last add; make the test read the set once more when the \
+                 workload has ended",
             );
         };
         let present: HashSet<&T> = elements.iter().collect();

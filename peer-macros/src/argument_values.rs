@@ -52,7 +52,8 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         .collect();
     if let [first, rest @ ..] = &repeats[..] {
         rest.iter().for_each(|second| {
-            errors.at(second, format!("`{first}` already sets how often the tests run: remove one"))
+            errors
+                .at(second, format!("`{first}` already sets how often the tests run: remove one of the two arguments"))
         });
     }
     let (options, others): (Vec<_>, Vec<_>) =
@@ -152,7 +153,10 @@ fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) 
     }
     let Some(nodes) = nodes else { return Some(quote!(versions: &[#list], nodes: #count,)) };
     if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count)) {
-        errors.at(nodes, format!("{count} versions need at least {count} nodes: raise `nodes`, or remove it"));
+        errors.at(
+            nodes,
+            format!("{count} versions need at least {count} nodes: raise `nodes`, or remove the argument `nodes`"),
+        );
     }
     Some(quote!(versions: &[#list],))
 }

@@ -25,7 +25,10 @@ impl Arguments {
             let name = match tokens.next() {
                 Some(TokenTree::Ident(name)) => name,
                 _ => {
-                    errors.at(piece, format!("an argument begins with its name, as in `{}`", known[0]));
+                    errors.at(
+                        piece,
+                        format!("each argument of this attribute must begin with its name, as in `{}`", known[0]),
+                    );
                     continue;
                 }
             };
@@ -71,7 +74,7 @@ fn split(input: TokenStream, errors: &mut Errors) -> Vec<TokenStream> {
         match (&token, pieces.last_mut()) {
             (TokenTree::Punct(comma), Some(piece)) if comma.as_char() == ',' => {
                 if piece.is_empty() {
-                    errors.at(&token, "no argument before this comma: remove it");
+                    errors.at(&token, "there is no argument before this comma: remove the comma");
                 } else {
                     pieces.push(TokenStream::new());
                 }
@@ -132,12 +135,12 @@ mod tests {
             "nods = 1, nodes, nodes(2), nodes = 2, nodes = 3, , 7, exclusive = true, shuffle =",
             &["nodes = 2"],
             &[
-                "no argument before this comma: remove it",
+                "there is no argument before this comma: remove the comma",
                 "unknown argument `nods`: `#[test]` takes `nodes`, `shuffle`, `exclusive`",
                 "write `nodes = 4`",
                 "write `nodes = 4`",
                 "duplicate argument `nodes`: remove one",
-                "an argument begins with its name, as in `nodes = 4`",
+                "each argument of this attribute must begin with its name, as in `nodes = 4`",
                 "write `exclusive`",
                 "write `shuffle = 42`",
             ],

@@ -39,7 +39,11 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let here = here();
     let start = match release {
         Some(Expr::Array(list)) => {
-            errors.at(list, "the second argument is a release: put all command line arguments into one list");
+            errors.at(
+                list,
+                "the second argument of `ct_peer!` selects a release and cannot be a list: put all \
+                command line arguments into one list",
+            );
             quote!(#private::ct_peer(#here, #options))
         }
         Some(release) => {

@@ -138,7 +138,7 @@ impl Function {
         }
         for attribute in self.parameters().flat_map(|parameter| &parameter.attrs) {
             if attribute.path().is_ident("cfg") {
-                errors.at(attribute, "a parameter cannot have a `cfg`: put it on the function");
+                errors.at(attribute, "a parameter cannot have a `cfg`: put the `cfg` attribute on the function");
             }
         }
     }

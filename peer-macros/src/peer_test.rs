@@ -73,7 +73,11 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         (Some(exec), _) if !has_nodes => errors.at(&exec.name, "`exec` needs nodes: add `nodes = 3`"),
         (Some(exec), _) if arguments.get("everywhere").is_some() => {
-            errors.at(&exec.name, "another program cannot run the body of this test: remove `exec` or `everywhere`");
+            errors.at(
+                &exec.name,
+                "`everywhere` runs the body of this test in each node, but the executable that \
+                `exec` names does not contain that body: remove `exec` or `everywhere`",
+            );
         }
         _ => {}
     }
@@ -84,7 +88,11 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         if !has_nodes {
             errors.at(&option.name, format!("`{}` needs nodes: add `nodes = 3`", option.name));
         } else if option.name == "program" && arguments.get("everywhere").is_some() {
-            errors.at(&option.name, "a program cannot run the body of this test: remove `program` or `everywhere`");
+            errors.at(
+                &option.name,
+                "`everywhere` runs the body of this test in each node, but a peer started with \
+                `program` cannot run test code: remove `program` or `everywhere`",
+            );
         }
     }
     if let Some(everywhere) = arguments.get("everywhere").filter(|_| !has_nodes) {

@@ -52,14 +52,22 @@ fn check_type(ty: TokenStream, errors: &mut Errors) {
         match &token {
             TokenTree::Group(group) => check_type(group.stream(), errors),
             TokenTree::Punct(sign) if sign.as_char() == '&' => {
-                errors.at(token, "a call cannot send a reference to another process: write the owned type");
+                errors.at(
+                    token,
+                    "a call cannot send a reference to another process: use an owned type, such as `String` for `&str`",
+                );
             }
             TokenTree::Ident(word) if word == "impl" => {
-                errors.at(token, "a remote function needs concrete types: write the type, or `async fn` for a future");
+                errors.at(
+                    token,
+                    "a remote function needs concrete types: replace `impl` with a concrete type (to \
+                    return a future, write `async fn`)",
+                );
             }
-            TokenTree::Ident(word) if word == "_" => {
-                errors.at(token, "a call can only send owned data: write `'static`")
-            }
+            TokenTree::Ident(word) if word == "_" => errors.at(
+                token,
+                "a call can only send owned data: use a concrete type or the lifetime `'static` in place of `_`",
+            ),
             _ => {}
         }
     }

@@ -105,7 +105,10 @@ async fn start_nested() -> String {
 
 #[peer_test(nodes = 1, disks)]
 async fn a_second_seccomp_listener_is_refused_by_name(nodes: Nodes) -> peer::Result {
-    says(nodes[0].call(start_nested, ()).await?, &["the kernel refuses the seccomp listener of `disk`", "WSL2"]);
+    says(
+        nodes[0].call(start_nested, ()).await?,
+        &["the kernel refuses the seccomp listener that the option `disk` needs", "WSL2"],
+    );
     Ok(())
 }
 

@@ -55,7 +55,7 @@ async fn erl_runs_behind_ssh() -> peer::Result {
     says(ct_peer!(options().erlang(Erlang::new().cluster(&cluster))).await.unwrap_err(), &["only on this machine"]);
     says(
         ct_peer!(options().erlang(Erlang::new()).connection(Connection::Tcp(0))).await.unwrap_err(),
-        &["only standard I/O"],
+        &["only over standard I/O"],
     );
     Ok(())
 }

@@ -137,7 +137,11 @@ fn a_bundle_that_cannot_be_written_changes_no_verdict() {
     let folder = Folder::new();
     fs::write(folder.path("dumps"), "a file").unwrap();
     let ran = case(executable("suite_main"), "cases::fails_by_assertion", &folder.path("dumps")).failed();
-    ran.says(&["cases::fails_by_assertion ... FAILED\n", "cannot write its bundle to `", "/dumps`: File exists"]);
+    ran.says(&[
+        "cases::fails_by_assertion ... FAILED\n",
+        "cannot write the test's failure bundle to `",
+        "/dumps`: File exists",
+    ]);
 }
 
 #[test]
@@ -155,5 +159,9 @@ fn the_directory_is_read_as_people_type_it() {
     for value in ["", "off", "0", "False"] {
         assert!(!with(&exe, value).contains(" bundle: "), "{value}");
     }
-    says(with(&outside, "on"), &["no bundle: this executable is outside cargo's target directory; set PEER_DUMP_DIR"]);
+    says(
+        with(&outside, "on"),
+        &["no bundle (the directory with the failure report) was written: this executable is outside cargo's \
+             target directory; set PEER_DUMP_DIR"],
+    );
 }

@@ -47,9 +47,10 @@ fn missing_fixtures_are_reported_before_any_test_runs() {
             "`wants_a_cluster` (tests/suites/refused.rs:9:10) takes `&suite_refused::Cluster`, but no `init` hook above it returns one",
             "a group can have only one `#[init_per_group]`: remove the one at tests/suites/refused.rs:16:14 or at tests/suites/refused.rs:21:14",
             "`#[end_per_group]` (tests/suites/refused.rs:27:18) is outside of any group: move it directly into a module with `#[peer_group]`",
-            "`weight` of the group at tests/suites/refused.rs:35:5 reserves slots for the nodes of `#[init_per_group]`",
+            "`weight` of the group at tests/suites/refused.rs:35:5 reserves capacity for the nodes that the hook \
+             `#[init_per_group]` starts",
             "`without_init::end_per_testcase` (tests/suites/refused.rs:39:14) takes `&TestStatus`: write `TestStatus`",
-            "`peer::main!(weight = 3)` reserves slots for the nodes of `#[init_per_suite]`",
+            "`peer::main!(weight = 3)` reserves capacity for the nodes that the hook `#[init_per_suite]` starts",
         ] {
             ran.says(&[problem]);
         }

@@ -113,7 +113,7 @@ mod with_an_image {
         let expected = format!("{} {}\n", program.ip(), program.node().split_once('@').unwrap().1);
         assert_eq!(std::io::read_to_string(connected)?, expected);
         let isolated = ct_peer!({ on: image.host(), program: "/busybox", ready: Ready::Tcp(7000) }).await;
-        says(isolated.unwrap_err(), &["its host has no address", "`Ready::Probe`"]);
+        says(isolated.unwrap_err(), &["the peer's host has no address", "`Ready::Probe`"]);
         Ok(())
     }
 

@@ -38,7 +38,7 @@ async fn ssh() -> peer::Result {
     let [host, f, config] = &*parts else { unreachable!() };
     let with = |more: &[&str], says: &[&str]| fails(host, &[&[&**f, config], more].concat(), says, as_it_is);
     let closed = peer::free_port()?.to_string();
-    with(&["-p", &closed], &[INFRASTRUCTURE, "Connection refused", "does its server run"]);
+    with(&["-p", &closed], &[INFRASTRUCTURE, "Connection refused", "the host's server is running"]);
     fails("ssh:none@sshd", &[f, config], &[FAILED, "Permission denied (", "`ssh-agent`"], as_it_is);
     with(&["-o", "UserKnownHostsFile=/none"], &[FAILED, "Host key verification failed", "connect once by hand"]);
     let changed = peer::priv_dir()?.join("known_hosts");

@@ -34,7 +34,10 @@ async fn keeps_host_and_data(host: Host, seeds: &Folder) -> peer::Result<Peer> {
     let (node, ip) = (peer.node(), peer.ip());
     peer.call(use_data, ()).await?;
     peer.restart_with(StartOptions::new().arg("--join").files(&files)).await?;
-    says(last_words(&peer).await, &["did not copy `data`: the directory has", "did not copy `marker`: it was"]);
+    says(
+        last_words(&peer).await,
+        &["did not copy `data`: the peer's directory already has", "did not copy `marker`: the file was"],
+    );
     peer.restart().await?;
     assert_eq!((peer.node(), peer.ip()), (node, ip));
     assert_eq!(peer.call(arguments, ()).await?, ["--join"]);

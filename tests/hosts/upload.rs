@@ -87,7 +87,7 @@ async fn a_user_without_a_home_has_a_temporary_cache() -> peer::Result {
 #[peer_test]
 async fn a_server_runs_with_a_noexec_tmp_and_a_read_only_one_has_its_hint() -> peer::Result {
     let with = |option| host(&format!("mkdir -p tmp; mount -t tmpfs -o {option} tmpfs tmp; TMPDIR=$0/tmp exec \"$@\""));
-    says(ct_peer!({ on: with("ro")? }).await.unwrap_err(), &["Read-only file system", "set TMPDIR there"]);
+    says(ct_peer!({ on: with("ro")? }).await.unwrap_err(), &["Read-only file system", "set TMPDIR on the host"]);
     checks::runs_a_server(with("noexec")?).await
 }
 

@@ -81,7 +81,7 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         (with(Fault::kill().of("leader")), "there is no role `leader`"),
         (with(Fault::kill().of("old leader")), "cannot be a role"),
         (with(Fault::kill().of_any(3)), "cannot hit 3 of 2 nodes"),
-        (with(Fault::kill().lasting(DEADLINE..SHORT)), "must ascend"),
+        (with(Fault::kill().lasting(DEADLINE..SHORT)), "must not end before it starts"),
         (playing(&nodes, "kill 2 for 1s"), "line 2, `kill 2 for 1s`: the nodes have the ranks 0 to 1"),
         (Nemesis::new(&[]), "no nodes"),
     ] {

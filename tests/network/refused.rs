@@ -19,7 +19,7 @@ async fn an_invalid_fault_changes_nothing(nodes: Nodes, net: Net) -> peer::Resul
         (net.cut(&nodes[0], &nodes[1]).loss(0.5).await, "use `link`"),
         (net.isolate([&nodes[0], &outsider]).await, "is in no network"),
         (net.link(&nodes[0], &nodes[0]).loss(1.0).await, "the same endpoint"),
-        (net.link(&nodes, &nodes).await, "it has no effect"),
+        (net.link(&nodes, &nodes).await, "the fault has no effect"),
         (link().loss(5.0).await, "`loss(5)` is not between 0 and 1"),
         (link().reorder(f64::NAN).await, "`reorder(NaN)`"),
         (link().duplicate(-0.1).await, "`duplicate(-0.1)`"),
@@ -40,7 +40,7 @@ async fn an_invalid_fault_changes_nothing(nodes: Nodes, net: Net) -> peer::Resul
 async fn options_that_leave_the_network_are_refused(net: Net) -> peer::Result {
     let options = StartOptions::new;
     for (options, expected) in [
-        (options().on(Host::placed()), "runs on this machine"),
+        (options().on(Host::placed()), "must run on this machine"),
         (options().exec(("docker", ["--version"])), "`network: None`"),
         (options().connection(Connection::Tcp(0)), "standard I/O"),
         (options().env_var("PEER_IP", "127.0.0.2"), "sets the address"),

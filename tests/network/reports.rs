@@ -55,7 +55,7 @@ async fn tshark_opens_the_capture() {
 async fn a_flood_is_reported_as_overload() {
     let folder = Folder::new();
     let (report, bundle) = fail("after_a_flood", &folder);
-    says(report, &["lost through overload"]);
+    says(report, &["was overloaded and lost frames"]);
     assert!(bundle.join("network.pcapng").metadata().unwrap().len() < 4 << 20);
 }
 

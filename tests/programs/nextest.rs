@@ -121,7 +121,7 @@ async fn under_nextest_a_failed_test_of_a_sequence_reports_that_it_ran_alone() {
     let (in_it, in_none) = ("sequence::breaks::breaks_it", "verdicts::fails");
     let ran = run(nextest.args(["-E", &format!("test(={in_it}) + test(={in_none})")]).env("RUST_BACKTRACE", "0"));
     assert_eq!(ran.code, Some(100), "{}", ran.text());
-    let reported = "  no quorum\n\n    ran alone: nextest runs each test of a sequence in its own process, \
+    let reported = "  no quorum\n\n    this test ran alone: nextest runs each test of a sequence in its own process, \
                 so the 2 earlier tests did not run here\n";
     ran.says(&[reported]);
     assert_eq!(ran.text().matches("ran alone").count(), 1, "{}", ran.text());

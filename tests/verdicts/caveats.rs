@@ -137,12 +137,18 @@ async fn only_a_pid_file(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn disk_faults_that_met_nothing_are_named() {
     needs_disks().await;
-    let outside = "outside\", which it syncs outside its directory";
-    let exempt = "did not test \"log\", which it opened for synchronous writes";
-    let idle =
-        ["are held` met no sync", "syncs fail` met no sync", "is full` met no write", "met no file", outside, exempt];
+    let outside = "outside\", because the node syncs that file outside its directory";
+    let exempt = "did not test \"log\", because the node opened that file for synchronous writes";
+    let idle = [
+        "are held` met no sync",
+        "syncs fail` met no sync",
+        "is full` met no write",
+        "the node had no file",
+        outside,
+        exempt,
+    ];
     passes_with("idle_disks", &idle);
-    passes_with("only_a_pid_file", &["the power losses met no data file"]);
+    passes_with("only_a_pid_file", &["the power losses affected no data file"]);
 }
 
 #[peer_test]

@@ -12,7 +12,7 @@ use support::{DEADLINE, Ran, driven, run, sum};
 use crate::subject::{Death, Kind, Subject, hang};
 
 const EXITED: &str = "` went down: exit status 3";
-const EXCUSED: &str = "only a failed call or wait showed this to the test";
+const EXCUSED: &str = "the test learned of this exit only through a failed call or wait";
 
 async fn crashed_node() -> peer::Result<Peer> {
     let subject = Subject::start(Kind::Node, false).await?;

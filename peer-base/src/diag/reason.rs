@@ -85,8 +85,8 @@ impl fmt::Display for Reason {
             Self::Protocol(what) => write!(f, "broke the protocol: {what}"),
             Self::KeeperLost => f.write_str("killed with the keeper"),
             Self::HostLost(why) => write!(f, "lost the connection to host {why}"),
-            Self::Unheard(why) => write!(f, "the origin could not read from it: {why}; see `ulimit -n`"),
-            Self::NoNode => f.write_str("its executable does not use the crate `peer`"),
+            Self::Unheard(why) => write!(f, "the origin could not read from this peer: {why}; see `ulimit -n`"),
+            Self::NoNode => f.write_str("the peer's executable does not use the crate `peer-node`"),
             Self::BootTimeout => f.write_str("did not start in time"),
         }
     }

@@ -82,7 +82,7 @@ pub fn problem(name: &str) -> Option<&'static str> {
     } else if name.len() > LONGEST {
         Some("it is longer than 255 bytes")
     } else if name.contains('@') {
-        Some("it contains `@`; set the part after it with the option `host`")
+        Some("it contains `@`; set the part after the `@` with the option `host`")
     } else if name.contains(char::is_whitespace) {
         Some("it contains white space")
     } else if name.contains(char::is_control) {

@@ -107,7 +107,10 @@ impl Inspection {
         let futures: Vec<Option<Task>> = in_block_on.map(|(thread, _)| tasks.blocked_on(thread)).collect();
         let all: Vec<Task> = futures.iter().flatten().copied().chain(tasks.find(search, &mut self.notes)).collect();
         if futures.iter().any(Option::is_none) && self.notes.is_empty() {
-            self.note("async tasks are missing: a future in `block_on`, such as `main`, needs `opt-level = 0`");
+            self.note(
+                "async tasks are missing: to show a future that runs in `block_on`, such as an async `main`, \
+                build the program with `opt-level = 0`",
+            );
         }
         let is_cut = search.left().is_zero();
         let in_time = all.chunks(64).take_while(|_| !deadline.left().is_zero()).flatten();

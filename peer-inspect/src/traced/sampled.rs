@@ -83,9 +83,9 @@ impl Sampled {
         hang.stopped = self.nodes.iter().filter(|node| node.sample.is_stopped()).map(|node| node.id.clone()).collect();
         hang.missing = self.missing(&now, &all);
         let view = |(at, (state, node)): (usize, (&NodeState<'_>, &Inspection))| {
-            let copied = age
-                .filter(|_| node.earlier.is_some())
-                .map(|age| format!("its tasks are shown as they were {} before the failure", timeouts::tenths(age)));
+            let copied = age.filter(|_| node.earlier.is_some()).map(|age| {
+                format!("this node's async tasks are shown as they were {} before the failure", timeouts::tenths(age))
+            });
             NodeStacks {
                 node: state.id.name.to_string(),
                 stacks: listing::stacks(node, state.actors, |actor| marks.get(&(at, actor)).map_or(&[], Vec::as_slice)),

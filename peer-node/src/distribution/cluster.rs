@@ -149,7 +149,11 @@ impl Cluster {
             // The other node is connecting to this node at the same time, and its attempt has priority.
             Some(Ok(None)) => {
                 deadline.passed().await;
-                failed(node, ErrorKind::Timeout, "it announced its own connection to this node, but never connected")
+                failed(
+                    node,
+                    ErrorKind::Timeout,
+                    "the other node announced its own connection to this node, but never connected",
+                )
             }
             None => {
                 let what = format!("the handshake took longer than {}", timeouts::display(HANDSHAKE));
@@ -358,7 +362,7 @@ impl Cluster {
         if let Some(connection) = self.connection(node)
             && io_thread::within(Deadline::after(QUEUE_SPACE), connection.has_room()).await.is_none()
         {
-            let what = format!("the node has read no message for {}", timeouts::display(QUEUE_SPACE));
+            let what = format!("the node has read no message from this process for {}", timeouts::display(QUEUE_SPACE));
             return Err(Error::new(ErrorKind::Timeout, "sending a message", what).on(node.as_str()));
         }
         Ok(())

@@ -63,11 +63,13 @@ pub(super) async fn dial(
         found => found,
     };
     let port = found.map_err(|error| {
-        failed(node, ErrorKind::NoConnection(None), format!("EPMD at {epmd} did not answer: {error}"))
-            .hint("both nodes need the same EPMD: start the other one with ERL_EPMD_PORT, see `Node::epmd_port`")
+        failed(node, ErrorKind::NoConnection(None), format!("EPMD at {epmd} did not answer: {error}")).hint(
+            "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT set to the value of \
+                `Node::epmd_port`",
+        )
     })?;
     let Some(port) = port else {
-        let hint = "check that the node runs, and that its ERL_EPMD_PORT is this port";
+        let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the port of this EPMD";
         return Err(failed(node, ErrorKind::NoConnection(None), format!("EPMD at {epmd} does not know it")).hint(hint));
     };
     let refused = |error| lost(node, &format!("when this node connected to port {port}"), &error);
@@ -106,7 +108,7 @@ async fn greet(
             }
         }
         Some(Status::NotAllowed) => {
-            let hint = "it may allow certain nodes only (`net_kernel:allow/1`)";
+            let hint = "the other node may allow certain nodes only (`net_kernel:allow/1`)";
             return Err(failed(node, ErrorKind::NoConnection(None), "it does not allow this node").hint(hint));
         }
         None => {
@@ -155,7 +157,7 @@ struct Admitted<'a> {
 
 impl Drop for Admitted<'_> {
     fn drop(&mut self) {
-        let what = "it connected, and did not prove that it knows the cookie";
+        let what = "the other node connected, but did not prove that it knows the cookie";
         let error = failed(self.node, ErrorKind::NoConnection(None), what).hint(OTHER_COOKIE);
         self.peers.lock().fail(self.node, self.attempt, &error);
     }

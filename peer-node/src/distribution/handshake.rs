@@ -148,7 +148,7 @@ impl Introduction {
         if !self.is_complete {
             Some("it is older than OTP 25")
         } else if !self.name.as_str().contains('@') {
-            Some("it has no name of its own; start it with `-sname` or `-name`")
+            Some("the other node has no name of its own; start it with `-sname` or `-name`")
         } else {
             None
         }

@@ -77,7 +77,7 @@ impl AsyncCall {
             // The future was ready, although nothing had woken its task. Store the outcome, and wake the task.
             state.outcome = Some(outcome);
             waker.wake();
-            return Some("and could go on, but nothing has woken its task".to_owned());
+            return Some("and is ready to continue, but nothing has woken its task".to_owned());
         }
         // Release the lock first: resolving function names is slow, and the function may be woken meanwhile.
         drop(state);

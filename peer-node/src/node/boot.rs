@@ -65,14 +65,18 @@ pub(super) fn fail(why: &str) -> ! {
 fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
     descriptors::keep_console()?;
     let mut incoming = Incoming { fd: descriptors::take_input()?, stream: Stream::frames(FRAME_LIMIT) };
-    let frame = incoming
-        .frame()
-        .ok_or_else(|| io::Error::other("no boot specification on standard input; start nodes with `peer::start`"))?;
+    let frame = incoming.frame().ok_or_else(|| {
+        io::Error::other(
+            "there is no boot specification on standard input (a node reads its settings \
+            from there); start nodes with `peer::start`",
+        )
+    })?;
     let spec = match message::decode::<ToPeer<'_>>(&frame) {
         Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
         _ => {
             return Err(io::Error::other(
-                "the boot specification is from another version of `peer`; rebuild both sides with the same one",
+                "the boot specification is from another version of `peer`; rebuild the node and the process that \
+                 starts it with the same version",
             ));
         }
     };
@@ -120,7 +124,13 @@ impl Prepared {
                 let silence = heartbeat.then(|| timeouts::heartbeat() * HEARTBEATS_MISSED);
                 let (read, write) =
                     blocking::connect(addresses, Deadline::after(CONNECT), silence).map_err(|error| {
-                        io::Error::new(error.kind(), format!("cannot connect to the TCP port of the origin: {error}"))
+                        io::Error::new(
+                            error.kind(),
+                            format!(
+                                "cannot connect to the TCP port of the origin (the \
+                            process that started this node): {error}"
+                            ),
+                        )
                     })?;
                 incoming =
                     Incoming { fd: descriptors::set_aside(read)?, stream: Stream::frames(spec.frame_limit as usize) };

@@ -61,9 +61,10 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
 /// types.
 fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
     match function {
-        Function::Typed(_) if node.spec.build != os::build_id() => {
-            Err((Refusal::Undef, "the node and its origin run different executables: call it with `apply`".to_owned()))
-        }
+        Function::Typed(_) if node.spec.build != os::build_id() => Err((
+            Refusal::Undef,
+            "the node and its origin run different executables: call the function by name with `apply`".to_owned(),
+        )),
         _ => Ok(()),
     }
 }
@@ -152,7 +153,9 @@ fn reply(
             }
             Err(length) => (
                 Refusal::TooLarge,
-                format!("its result has {length} bytes, and the limit is {limit}: raise `frame_limit`"),
+                format!(
+                    "the function's result has {length} bytes, and the limit is {limit}: raise the option `frame_limit`"
+                ),
             ),
         },
         (Some(seq), Ok(CallOutcome::Panic(panic))) => {
@@ -160,7 +163,8 @@ fn reply(
                 // A panic message above the frame limit cannot be sent. Send a refusal instead, so that the call still
                 // gets an answer.
                 if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
-                    let text = "it panicked with a message that exceeds the limit";
+                    let text = "the function panicked with a message that exceeds the limit on the size of messages \
+                        (the option `frame_limit`)";
                     queue.extend_from_slice(&message::small(&ToOrigin::Refused {
                         seq,
                         refusal: Refusal::TooLarge,

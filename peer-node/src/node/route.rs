@@ -48,7 +48,10 @@ fn send(message: Message, patient: bool) -> Result<(), String> {
         let found = MAILBOXES.lock().iter().filter_map(Weak::upgrade).find(|mailboxes| mailboxes.id() == *table);
         return match found {
             Some(mailboxes) => mailboxes.put(message),
-            None => Err(format!("dropped a message for mailbox `{name}`: its scope has ended")),
+            None => Err(format!(
+                "dropped a message for mailbox `{name}`: its scope has ended (the test or group that owned the \
+                 mailbox is over)"
+            )),
         };
     }
     match extension::get().send_to_peer(*its_home, &message) {

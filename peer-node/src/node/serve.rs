@@ -161,7 +161,10 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         }
         ToPeer::Input => {
             if let Err(error) = node.input.feed(payload) {
-                node.note(&format!("closed standard input: cannot start a thread for it: {error}; see `ulimit -u`"));
+                node.note(&format!(
+                    "the node closed its standard input because it cannot start the thread that feeds \
+                    that input: {error}; see `ulimit -u`"
+                ));
             }
         }
         ToPeer::EndOfInput => node.input.end(),
@@ -182,6 +185,6 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
 
 /// Ends the node: the origin sent bytes that are not a message, so nothing after them can be trusted.
 fn protocol_broken(node: &NodeRuntime) -> ! {
-    node.note("the origin sent an invalid message, so the node exits");
+    node.note("the process that started this node sent an invalid message, so the node exits");
     halt::connection_lost()
 }

@@ -59,7 +59,7 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// # Ok(()) }
 /// ```
 #[derive(Clone, Default)]
-#[must_use = "options have no effect until a start receives them"]
+#[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
     pub(crate) name: Option<String>,
     pub(crate) longnames: Option<bool>,
@@ -475,7 +475,7 @@ impl StartOptions {
         }
         match self.on.as_ref().filter(|_| self.clears_env) {
             Some(host) => Err(Error::option("on", host, "`env_clear` of the `Command` works only on this machine")
-                .hint("remove it, and start the program behind `env -i`")),
+                .hint("instead of calling `env_clear`, put `env -i` in front of the program's command line")),
             None => Ok(()),
         }
     }

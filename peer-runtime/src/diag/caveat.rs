@@ -73,32 +73,55 @@ impl fmt::Display for Doubt {
             Self::UncheckedHistory { was_checked_before: false } => {
                 f.write_str("a history was never checked; call `history.check().await?`")
             }
-            Self::UncheckedHistory { was_checked_before: true } => {
-                f.write_str("a history has operations that were never checked; call `history.check().await?` last")
+            Self::UncheckedHistory { was_checked_before: true } => f.write_str(
+                "a history has operations that were never checked; call `history.check().await?` after \
+                    the last operation",
+            ),
+            Self::FaultNotRun(fault) => {
+                write!(f, "the fault `{fault}` of the nemesis never ran, so the test did not cover that fault")
             }
-            Self::FaultNotRun(fault) => write!(f, "the fault `{fault}` of the nemesis never ran"),
             Self::NodeLeft(node) => write!(f, "`{node}` exited with status 0 while the nemesis ran"),
             Self::NoTraffic(fault) => write!(f, "the fault `{fault}` met no traffic"),
             Self::Overload { frames, are_buffers_full } => {
-                let limit = if *are_buffers_full { "; the sysctl `net.core.rmem_max` limits its buffers" } else { "" };
-                write!(f, "frames that the network lost through overload, not through a fault: {frames}{limit}")
+                let limit = if *are_buffers_full {
+                    "; the sysctl `net.core.rmem_max` limits the network's buffers"
+                } else {
+                    ""
+                };
+                write!(
+                    f,
+                    "the simulated network was overloaded and lost frames that no fault had dropped; lost \
+                    frames: {frames}{limit}"
+                )
             }
             Self::NoSync(fault) => write!(f, "the fault `{fault}` met no sync"),
             Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
-            Self::NoFile(node) => write!(f, "the power loss of `{node}` met no file in its directory"),
+            Self::NoFile(node) => {
+                write!(f, "the power loss of `{node}` tested nothing, because the node had no file in its directory")
+            }
             Self::NothingSynced => f.write_str(
-                "the power losses met no data file: no node had synced a file in its directory; keep the data there",
+                "the power losses affected no data file: no node had synced a file in its directory; make each node \
+                 keep its data in its own directory",
             ),
             Self::FileOutside { node, path } => {
-                write!(f, "the power loss of `{node}` did not test {path:?}, which it syncs outside its directory")
+                write!(
+                    f,
+                    "the power loss of `{node}` did not test {path:?}, because the node syncs that file \
+                    outside its directory"
+                )
             }
             Self::ExemptFile { node, path } => {
-                write!(f, "the power loss of `{node}` did not test {path:?}, which it opened for synchronous writes")
+                write!(
+                    f,
+                    "the power loss of `{node}` did not test {path:?}, because the node opened that file for \
+                    synchronous writes"
+                )
             }
             Self::FileNotCopied { node, path } => {
                 write!(
                     f,
-                    "`{node}` restarted without the new {path:?}, since `files` never overwrites; write the file into the node's `priv_dir()`"
+                    "`{node}` restarted without the new {path:?}, since the option `files` never overwrites a file; \
+                     write the file into the node's `priv_dir()`"
                 )
             }
             Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),

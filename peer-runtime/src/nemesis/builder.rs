@@ -181,7 +181,9 @@ impl<'a> Nemesis<'a> {
         let scope = scope::scope().ok_or("this thread does not belong to a `#[peer_test]`")?;
         let trial = Trial::of(&scope).unwrap_or_default();
         if trial.played.get().is_some() {
-            return Err("a test runs one nemesis only, so that it can be replayed; for more runs, use `repeat`".into());
+            return Err("a test runs one nemesis only, so that its faults can be replayed; for more runs, set \
+                `repeat` on the test"
+                .into());
         }
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());

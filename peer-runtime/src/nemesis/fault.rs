@@ -150,7 +150,10 @@ impl Menu {
                 break;
             }
             if schedule.steps.len() == MOST {
-                return Err(format!("the schedule has more than {MOST} faults; raise `gaps` or `lasting`"));
+                return Err(format!(
+                    "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` \
+                     (the duration of a fault)"
+                ));
             }
             schedule.rest = rest.unwrap_or(self.gaps.start);
             schedule.steps.push(step);
@@ -191,7 +194,8 @@ impl Dice {
 
     fn time(&mut self, range: &Range<Duration>) -> Result<Duration, String> {
         let width = range.end.checked_sub(range.start).filter(|_| range.end <= LONGEST);
-        let width = width.ok_or_else(|| format!("the range {range:?} must ascend and not exceed 7 days"))?;
+        let width = width
+            .ok_or_else(|| format!("the range {range:?} must not end before it starts, and must not exceed 7 days"))?;
         Ok(range.start + Duration::from_millis(self.0.next_u64() % (width.as_millis() as u64).max(1)))
     }
 }

@@ -106,7 +106,12 @@ impl<'a> Player<'a> {
             });
             let Some(hit) = aimed.await.transpose()? else {
                 let early = || error(ErrorKind::Returned, "the workload ended before the first fault");
-                return last.map(drop).ok_or_else(|| early().hint("repeat its operations until the nemesis drops it"));
+                return last.map(drop).ok_or_else(|| {
+                    early().hint(
+                        "make the workload repeat its operations in a loop; \
+                    the nemesis stops the workload when the run ends",
+                    )
+                });
             };
             self.trial.injected.lock().push(self.cluster.scope.since().elapsed());
             if self.cluster.inject(step, &hit, self.unless_stopped(io_thread::sleep(step.lasting))).await? {

@@ -35,7 +35,7 @@ pub(super) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Erro
         (None, Some(host)) => format!("on host `{host}`"),
         (None, None) => return Ok(()),
     };
-    let what = format!("the node runs {place}, where the origin cannot reach its process");
+    let what = format!("the node runs {place}, where this process cannot access the node's process");
     Err(peer.error(ErrorKind::BadOption, operation, what).hint("do this in a `#[remote]` function"))
 }
 
@@ -48,13 +48,18 @@ pub(super) fn local_pid(peer: &Incarnation) -> Option<u32> {
 /// peer.
 pub(super) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     peer.process.host_address().filter(|host| host.has_own_loopback)?;
-    let back = if ip::own().is_loopback() { "; it reaches peers on this machine only if you set PEER_IP" } else { "" };
+    let back = if ip::own().is_loopback() {
+        "; that peer can reach peers on this machine only if you set PEER_IP"
+    } else {
+        ""
+    };
     Some(match ip(peer) {
         ip if ip.is_loopback() => {
             "the peer's host has no address except its own 127.0.0.1, which other hosts cannot reach".to_owned()
         }
         ip => format!(
-            "its host has its own 127.0.0.1; other hosts reach it at {ip}: use `Peer::addr` and `peer::node::addr`{back}"
+            "the peer's host has its own 127.0.0.1; other hosts reach the peer at {ip}: get the address from \
+             `Peer::addr`, or in the node from `peer::node::addr`{back}"
         ),
     })
 }
@@ -72,7 +77,7 @@ pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),
         (None, Some(host)) if chosen.is_none() && host.has_own_loopback && host.ip.is_loopback() => {
-            Err(refuse("its host has no address that this machine reaches"))
+            Err(refuse("the peer's host has no address that this machine can reach"))
         }
         (None, host) => Ok(host.map(|host| chosen.unwrap_or(host.ip))),
     };
@@ -82,8 +87,12 @@ pub(super) fn for_readiness(options: &StartOptions, host: Option<&HostConnection
         ReadyCondition::Http(url, _) => match url.request.as_mut().map(|request| &mut request.server) {
             Ok(server) if server.is_peer() => *server = elsewhere()?.map_or_else(|| server.clone(), Server::Ip),
             Ok(Server::Name(_)) if is_in_network => {
-                return Err(Error::option("ready", &ready, "the test cannot resolve the names of a `network`")
-                    .hint("write `localhost`, which stands for the address of the peer"));
+                return Err(Error::option(
+                    "ready",
+                    &ready,
+                    "the test cannot resolve the host names that are used inside a simulated `network`",
+                )
+                .hint("write `localhost`, which stands for the address of the peer"));
             }
             _ => {}
         },

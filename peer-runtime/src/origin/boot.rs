@@ -277,7 +277,7 @@ fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error>
 }
 
 fn name_in_use(name: &str) -> Error {
-    let what = format!("invalid option `name: \"{name}\"`: another node has this name");
+    let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
     Error::new(ErrorKind::NameInUse, Operation::Start, what)
         .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }

@@ -238,6 +238,7 @@ fn undef_hint(function: &str, answer: &str) -> &'static str {
     } else if registry::lists_similar(answer) {
         "correct the name of the module"
     } else {
-        "put `#[remote]` on the function, and link its crate into the executable of the node: `use mydb as _;`"
+        "put `#[remote]` on the function, and make sure that the node's executable links the function's crate, for \
+         example with `use mydb as _;`"
     }
 }

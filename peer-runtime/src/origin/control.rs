@@ -281,11 +281,14 @@ impl Control {
             Action::CloseLink => peer.link.outbox.close(),
             Action::ReportEscalation(why) => stopping::report_escalation(&peer, why),
             Action::ReportStuckCrash => {
-                peer.console.note(&format!("has crashed, and did not end within {}: killed", display(LOOK_AT_CRASH)));
+                peer.console.note(&format!(
+                    "has crashed, and did not end within {}, so `peer` killed it",
+                    display(LOOK_AT_CRASH)
+                ));
             }
             Action::ReportSurvivor if peer.process.is_here() => peer.console.note(&format!(
-                "os pid {} was still there {} after it was killed; does another user own it, or is the keeper, its \
-                parent, stopped?",
+                "os pid {} was still there {} after it was killed; another user may own the process, or its parent \
+                 (peer's supervisor process) may be stopped",
                 peer.process.pid,
                 display(KILLED)
             )),

@@ -59,7 +59,9 @@ impl Disk {
         let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
         let error = |kind, what| self.0.current().error(kind, "held", what);
         held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
-            .ok_or_else(|| error(ErrorKind::Io, "`hold_syncs` was not called, or the hold has ended".to_owned()))
+            .ok_or_else(|| {
+                error(ErrorKind::Io, "`hold_syncs` was not called, or the disk no longer holds back syncs".to_owned())
+            })
     }
 
     /// Makes every sync wait for `delay` before it takes effect. The fault lasts until [`heal`](Self::heal), even
@@ -121,7 +123,7 @@ impl Disk {
             return Err(refusal(ErrorKind::Timeout, "one of its processes has survived SIGKILL"));
         }
         let _name = Reservation::take(&handle.launch_spec().reserved_name())
-            .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken its name and directory"))?;
+            .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken this node's name and directory"))?;
         let loss = device.lose_power().await.map_err(self.failed(POWER_OFF))?;
         current.console.note(&loss.to_string());
         Ok(loss)

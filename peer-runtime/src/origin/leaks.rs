@@ -27,8 +27,8 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     }
     let leaked = tokio::select! {
         leaked = peer.process.gone() => leaked,
-        () = Deadline::after(GONE).passed() => return peer.console.note("its descendants are still running; is the keeper \
-            stopped?"),
+        () = Deadline::after(GONE).passed() => return peer.console.note("processes that this peer started are still \
+            running; check whether peer's supervisor process (the keeper) is stopped"),
     };
     for LeakedProcess { pid, command, ancestors, alive, in_group, .. } in leaked {
         if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {
@@ -39,7 +39,7 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
         }
         let ancestors: String =
             ancestors.iter().map(|(pid, command)| format!(", below os pid {pid} `{command}`")).collect();
-        let end = if alive { "could not kill it; does another user own it?" } else { "killed" };
+        let end = if alive { "`peer` could not kill it, perhaps because another user owns it" } else { "killed" };
         let node = peer.identity.os_pid();
         report(peer, format!("leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"));
     }

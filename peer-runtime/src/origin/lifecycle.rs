@@ -213,7 +213,7 @@ impl Peer {
 fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     let (reason, what) = match status.state {
         PeerState::Down(reason) => (Some(reason.clone()), format!("the node is already down: {reason}")),
-        _ => (None, "the node is already stopping; `gone()` waits until it is down".to_owned()),
+        _ => (None, "the node is already stopping; call `gone()` to wait until the node is down".to_owned()),
     };
     peer.error(ErrorKind::NoProcess(reason), operation, what)
 }
@@ -290,10 +290,11 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
 
 fn describe(error: &io::Error) -> (ErrorKind, String) {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
-        Some(Errno::TIMEDOUT) => {
-            (ErrorKind::Timeout, format!("one of its processes did not pause within {}", timeouts::display(PAUSED)))
-        }
-        Some(Errno::PERM) => (ErrorKind::Io, "another user owns one of its processes".to_owned()),
+        Some(Errno::TIMEDOUT) => (
+            ErrorKind::Timeout,
+            format!("one of the peer's processes did not pause within {}", timeouts::display(PAUSED)),
+        ),
+        Some(Errno::PERM) => (ErrorKind::Io, "another user owns one of the peer's processes".to_owned()),
         _ if error.kind() == io::ErrorKind::TimedOut => (ErrorKind::Timeout, error.to_string()),
         _ => (ErrorKind::Io, error.to_string()),
     }

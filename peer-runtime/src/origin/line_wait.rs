@@ -123,7 +123,7 @@ impl fmt::Debug for LinePattern {
 /// assert_eq!(echoed.timeout(Duration::from_secs(30)).await?, "two");
 /// # cat.stop().await?; Ok(()) }
 /// ```
-#[must_use = "this does not wait until it is awaited"]
+#[must_use = "waiting for a line does nothing unless you `.await` it"]
 pub struct LineWait {
     peer: Arc<Incarnation>,
     reader: Arc<Mutex<LineReader>>,
@@ -244,13 +244,15 @@ async fn wait(
             let what = format!("the node went down first: {reason}");
             (ErrorKind::NoProcess(Some(reason)), what)
         }
-        Err(Miss::TimedOut) => (ErrorKind::Timeout, format!("the node did not print it within {}", display(timeout))),
+        Err(Miss::TimedOut) => {
+            (ErrorKind::Timeout, format!("the node did not print such a line within {}", display(timeout)))
+        }
     };
     let unfinished = reader.lock().unfinished();
     let is_unfinished = unfinished.iter().any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
     let error = peer.error(kind, operation(&pattern), what);
     Err(if is_unfinished {
-        error.hint("the line is there but has no line break yet: poll `output()` with `eventually`")
+        error.hint("the node has printed the text, but no line break yet: poll `output()` with `eventually`")
     } else {
         error
     })

@@ -107,8 +107,8 @@ fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {
         (!names.is_empty()).then(|| format!("`files` did not copy {}: {why}\n", names.join(", ")))
     };
     let kinds = [
-        (Placed::Different, "the directory has a different file of that name, which is kept"),
-        (Placed::Missing, "it was copied before, and has been deleted since"),
+        (Placed::Different, "the peer's directory already has a different file of that name, which is kept"),
+        (Placed::Missing, "the file was copied before, and has been deleted since"),
     ];
     Some(kinds.into_iter().filter_map(line).collect::<String>()).filter(|note| !note.is_empty())
 }

@@ -261,7 +261,7 @@ impl Peer {
     /// ```
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
         if let Some(host) = address::other_host(&self.current()) {
-            let what = format!("the directory is on {host}; call `peer::priv_dir()` in the node");
+            let what = format!("the node's directory is on {host}; call `peer::priv_dir()` in the node itself");
             return Err(Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
         }
         self.handle.launch_spec().owner.make_short_dir(&self.id().name)

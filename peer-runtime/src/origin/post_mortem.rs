@@ -12,8 +12,10 @@ use crate::api::verdict::{Cause, Ending, KILLED};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
-const CLOSED: &str = "the process kept running; a server must start as a `program` if it calls `exec` or closes descriptors that it did not open";
-const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; PEER_TRACE=1 shows the line";
+const CLOSED: &str = "the process kept running; if the server makes the `exec` system call or closes descriptors \
+    that it did not open, start it with the option `program`";
+const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; run \
+    with PEER_TRACE=1 to see the source line of the crash";
 
 /// Determines why a peer that is gone has exited, and records the result in its crash site. `is_watched` is true if the
 /// peer would have announced a crash.

@@ -38,8 +38,8 @@ use attempts::Attempts;
 use line::Search;
 use look::Look;
 
-const SILENT: &str = "it has printed nothing, and may buffer its output: make it flush (`stdbuf -oL`, `python -u`), use \
-    `Ready::Tcp`, or raise `wait_boot`";
+const SILENT: &str = "the program has printed nothing, and may buffer its output: make it flush (`stdbuf -oL`, \
+    `python -u`). Otherwise, use `Ready::Tcp`, or raise `wait_boot` if the program is just slow";
 
 #[derive(Debug)]
 pub(super) struct Readiness {
@@ -147,7 +147,10 @@ impl Readiness {
                 Look::Ready => return context.report(ConnectionEvent::Ready),
                 Look::NotYet(last) => self.found.lock().last = Some(last),
                 Look::Never { problem, hint } => {
-                    context.peer.console.note("stopped, because its option `ready` cannot be checked");
+                    context
+                        .peer
+                        .console
+                        .note("`peer` stopped this program, because its option `ready` cannot be checked");
                     self.found.lock().problem = Some((format!("{problem}; the program was stopped"), hint));
                     return context.report(ConnectionEvent::Ended(Some(Reason::Stopped)));
                 }

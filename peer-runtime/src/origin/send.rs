@@ -141,9 +141,10 @@ fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<
         return Ok(());
     }
     let what = "a peer that was started with `program` has no functions and no mailboxes";
-    Err(peer
-        .error(ErrorKind::Undef, operation(), what)
-        .hint("use the program's own client; if the program uses `peer`, start it with `exec`"))
+    Err(peer.error(ErrorKind::Undef, operation(), what).hint(
+        "talk to the program through its own client library; if the program uses `peer-node`, start it with \
+            `exec` to make it a node",
+    ))
 }
 
 fn check_fed(peer: &Incarnation) -> Result<(), Error> {
@@ -165,7 +166,7 @@ fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Func
     if peer.link.hello.get().is_some() && !peer.link.same_build() {
         let problem = "the node and its origin run different executables, so `call` cannot check the types";
         let error = peer.error(ErrorKind::Undef, operation(), problem);
-        return Err(error.hint("call it by name: `peer.apply(\"module\", \"function\", arguments)`"));
+        return Err(error.hint("call the function by name: `peer.apply(\"module\", \"function\", arguments)`"));
     }
     Ok(function)
 }
@@ -202,8 +203,10 @@ fn raw_frame(
 }
 
 fn too_large(peer: &Incarnation, length: usize, operation: String) -> Error {
-    let what =
-        format!("the message has {length} bytes, and the limit is {}: raise `frame_limit`", peer.link.frame_limit);
+    let what = format!(
+        "the message has {length} bytes, and the limit is {}: raise the option `frame_limit`",
+        peer.link.frame_limit
+    );
     peer.error(ErrorKind::TooLarge, operation, what)
 }
 

@@ -132,7 +132,7 @@ impl Spool {
 
     fn write(&mut self) -> Result<(), String> {
         let Segment { records, printed, .. } = &self.segments[0];
-        let too_much = || format!("it has printed more than the limit of {} GiB", LIMIT >> 30);
+        let too_much = || format!("the peer has printed more than the limit of {} GiB", LIMIT >> 30);
         self.room = self.room.checked_sub(*printed).ok_or_else(too_much)?;
         let end = self.written + records.len() as u64;
         // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.

@@ -43,7 +43,11 @@ impl Ports {
     pub(crate) fn lease(&self) -> Result<u16, Error> {
         let mut leases = self.0.lock();
         let Some(leases) = &mut *leases else {
-            return Err(Error::new(ErrorKind::NoScope, FREE_PORT, "the scope has ended and released its ports"));
+            return Err(Error::new(
+                ErrorKind::NoScope,
+                FREE_PORT,
+                "the scope has ended and released its ports: the test or group that owned them is over",
+            ));
         };
         let (port, lease) = lease()?;
         leases.push(lease);

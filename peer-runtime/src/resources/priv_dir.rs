@@ -190,7 +190,11 @@ fn not_made(path: &Path, error: &io::Error) -> Error {
 }
 
 fn ended() -> Error {
-    Error::new(ErrorKind::NoScope, PRIV_DIR, "the scope has ended and removed its directory")
+    Error::new(
+        ErrorKind::NoScope,
+        PRIV_DIR,
+        "the scope has ended and removed its directory: the test or group that owned it is over",
+    )
 }
 
 #[cfg(test)]

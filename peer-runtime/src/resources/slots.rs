@@ -67,7 +67,8 @@ impl fmt::Display for Wait {
         let time = timeouts::display(*time);
         write!(
             f,
-            "has been waiting for {time} for {slots} of the {of} slots that all runs of this user share (`--jobs`, `PEER_JOBS`)"
+            "has been waiting for {time} for {slots} of the {of} node slots that all runs of this user share \
+             (`--jobs`, `PEER_JOBS`)"
         )
     }
 }

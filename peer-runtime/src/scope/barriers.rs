@@ -134,9 +134,9 @@ impl Barriers {
     fn without_nodes(&self) -> Broken {
         let what = "no other participant exists: this scope has no running node";
         Broken::new(Break::Refused, what).hint(if self.is_test {
-            "to wait for nodes that the group shares, use `Peer::barrier`"
+            "to wait for nodes that the tests of a group share, use `Peer::barrier`"
         } else {
-            "this process is not a node, so it also has no origin to wait for"
+            "this process is not a node, so there is also no parent process (origin) that could arrive at the barrier"
         })
     }
 

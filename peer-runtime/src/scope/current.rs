@@ -103,7 +103,7 @@ pub(super) fn checked(operation: &str) -> Result<Scope, Error> {
 /// let entered: peer::Entered = scope.enter();
 /// ```
 #[derive(Debug)]
-#[must_use = "the thread leaves the scope as soon as this is dropped"]
+#[must_use = "the thread leaves the scope as soon as this guard is dropped"]
 pub struct Entered {
     previous: Option<Scope>,
     /// Makes the guard `!Send`, because it must not move to another thread.

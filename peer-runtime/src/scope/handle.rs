@@ -158,8 +158,8 @@ impl Scope {
         if node::has_not_entered() {
             // Without this check, a test that starts its own executable through a prefix command would start itself
             // recursively forever.
-            let what = "this process was started as a node but has not entered";
-            let hint = "make `let _node = peer::node::enter();` the first line of its main";
+            let what = "this process was started as a node but has not called `peer_node::enter()`";
+            let hint = "make `let _node = peer_node::enter();` the first line of this executable's `main`";
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
         }
         match self.0.ended.get() {

@@ -9,7 +9,10 @@ async fn a_participant_counts_once(nodes: Nodes) -> peer::Result {
     assert!(reported.is_barrier && !reported.is_timeout, "{reported:?}");
     says(
         &reported.text,
-        &["barrier `loaded` failed: this participant is already waiting there, and counts once", "`.parties(n)`"],
+        &[
+            "barrier `loaded` failed: this participant is already waiting at this barrier, and counts only once",
+            "`.parties(n)`",
+        ],
     );
     assert!(!call.is_finished());
     peer::barrier("loaded").await?;

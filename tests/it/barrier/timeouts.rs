@@ -61,7 +61,7 @@ async fn a_time_out_lists_missing_participants_and_their_state() -> peer::Result
     `paused`: running, paused
     `booting`: booting, for Ns
     the test itself
-  help: the test must arrive, too; if it should not, use `.among_nodes()` in all participants"
+  help: the test must arrive, too; if only the nodes should meet at this barrier, use `.among_nodes()` in all participants"
     );
     // Now the test waits at another barrier, and the barrier has a number of parties.
     let mut own = pin!(peer::barrier("own"));

@@ -248,7 +248,7 @@ async fn a_server_that_refuses_its_arguments() {
 async fn an_executable_that_refuses_to_be_a_node_is_reported() {
     let script = "echo \"error: unexpected argument '$1' found\"; echo \"Try '--help'.\"; exit 2";
     let error = ct_peer!({ exec: ("sh", ["-c", script, "kv"]) }).await.unwrap_err();
-    says(&error, &["exit status 2: error: unexpected argument '--peer-node", "`let _node = peer::node::enter();`"]);
+    says(&error, &["exit status 2: error: unexpected argument '--peer-node", "`let _node = peer_node::enter();`"]);
 }
 
 #[peer_test]
@@ -256,7 +256,7 @@ async fn an_executable_that_never_enters_is_reported() {
     for connection in CONNECTIONS {
         let error = ct_peer!({ exec: "true", connection: connection }).await.unwrap_err();
         assert_eq!(error.down_reason(), Some(&Reason::Exited(0)));
-        says(&error, &["exit status 0", "did not call `peer::node::enter()`", "`let _node = peer::node::enter();`"]);
+        says(&error, &["exit status 0", "did not call `peer_node::enter()`", "`let _node = peer_node::enter();`"]);
     }
 }
 

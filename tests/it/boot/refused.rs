@@ -61,7 +61,7 @@ async fn an_executable_that_exits_at_once(nodes: Nodes) {
             let name = error.node().unwrap();
             says(&error, &[name, &status, "command line: sh -c 'echo my last words", "| my last words", "| on stdout"]);
             // With another status the program itself has failed, and the hint would mislead.
-            assert_eq!(error.to_string().contains("peer::node::enter()"), *number == 0, "{error}");
+            assert_eq!(error.to_string().contains("peer_node::enter()"), *number == 0, "{error}");
         }
     }
     goes_on(&nodes[0]).await;
@@ -175,7 +175,15 @@ async fn an_executable_that_never_speaks_the_protocol(nodes: Nodes) {
         let error = refused(peer::start_link(silent)).await;
         assert!(error.is_boot_failed() && error.is_timeout());
         assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
-        says(&error, &[error.node().unwrap(), "did not start within 300ms", "command line: sh -c", "it did not call"]);
+        says(
+            &error,
+            &[
+                error.node().unwrap(),
+                "did not start within 300ms",
+                "command line: sh -c",
+                "the executable did not call",
+            ],
+        );
         let text = error.to_string();
         // On a slow machine the time-out expires before the shell prints its pid.
         if let Some((_, pid)) = text.split_once("| pid=") {
@@ -192,7 +200,7 @@ async fn an_executable_without_this_crate_is_refused_within_a_second() {
         let error = refused(peer::start_link(options.connection(connection).wait_boot(WaitBoot::For(DEADLINE)))).await;
         assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::NoNode));
-        says(&error, &["does not use the crate `peer`", "command line: sleep 1000", "with `program`"]);
+        says(&error, &["does not use the crate `peer-node`", "command line: sleep 1000", "with `program`"]);
     }
 }
 

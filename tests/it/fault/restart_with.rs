@@ -109,8 +109,8 @@ async fn files_overwrite_nothing() -> peer::Result {
 
     old.restart_with(server("true").files([&data, &marker, &same, &added])).await?;
     assert_eq!(["data", "added", "marker"].map(read), [Some("seed\nmore\n".into()), Some("seed\n".into()), None]);
-    let kept = "`files` did not copy `data`: the directory has a different file";
-    says(last_words(&old).await, &[kept, "`files` did not copy `marker`: it was copied before"]);
+    let kept = "`files` did not copy `data`: the peer's directory already has a different file";
+    says(last_words(&old).await, &[kept, "`files` did not copy `marker`: the file was copied before"]);
 
     old.stop().await?;
     let new = peer::start_link(old.options().clone().arg("again")).await?;

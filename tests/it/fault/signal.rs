@@ -78,7 +78,7 @@ async fn options_without_effect_on_other_hosts_are_refused() -> peer::Result {
     let peer = peer::start_link(options).await?;
     for error in [peer.pause().await.unwrap_err(), peer.signal(Signal::Term).unwrap_err()] {
         assert!(error.is_bad_option(), "{error}");
-        says(error, &["runs behind `ssh`, where the origin cannot reach its process"]);
+        says(error, &["runs behind `ssh`, where this process cannot access the node's process"]);
     }
     peer.kill().await?;
     Ok(())

@@ -81,7 +81,7 @@ async fn a_prompt_without_a_line_break() -> peer::Result {
     for wait in [tool.wait_for_line("Name"), tool.next_line()] {
         let error = wait.timeout(SOON).await.unwrap_err();
         assert!(error.is_timeout());
-        says(error, &["has no line break yet", "`output()`", "| Name: "]);
+        says(error, &["but no line break yet", "`output()`", "| Name: "]);
     }
     tool.input("Joe\n")?;
     assert_eq!(tool.next_line().timeout(DEADLINE).await?, "Name: Hello, Joe");
@@ -156,7 +156,11 @@ async fn a_line_that_is_never_printed() -> peer::Result {
     assert!(error.is_timeout());
     says(
         error,
-        &["waiting for a line that contains \"three\" on node `program-", "did not print it within 300ms", "| one"],
+        &[
+            "waiting for a line that contains \"three\" on node `program-",
+            "did not print such a line within 300ms",
+            "| one",
+        ],
     );
     // The wait fails when the tool ends, not when its time is over.
     let waits = tokio::spawn(tool.wait_for_line(|line: &str| line.len() > 3).timeout(peer::UNLIMITED));

@@ -17,7 +17,7 @@ async fn node_options_are_refused_for_programs() {
         (program().frame_limit(1 << 20), ["option `frame_limit", "1048576", "no messages"]),
         (
             StartOptions::new().ready(Ready::Spawned),
-            ["option `ready", "Spawned", "it applies only with `program` or `exec`"],
+            ["option `ready", "Spawned", "this option applies only with `program` or `exec`"],
         ),
         (StartOptions::new().exec("cat").ready(Ready::Tcp(0)), ["option `ready", "Tcp(0)", "not 0"]),
         (program().ready(Ready::Line("")), ["option `ready", "Line(\"\")", "Ready::Spawned"]),

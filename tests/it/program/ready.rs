@@ -182,7 +182,7 @@ async fn a_file_that_an_earlier_server_still_writes_does_not_count() -> peer::Re
     let script = r#"exec 3>> "$1"; echo open; while sleep 0.01; do echo alive >&3; done"#;
     peer::start_link(shell(script, [text(&log)]).ready(Ready::Line("open"))).await?;
     let options = shell("exec sleep 1000", []).ready(Ready::File(&log));
-    times_out(options, &["has had the file open for writing since before the start"]).await;
+    times_out(options, &["has had the file open for writing since before the peer was started"]).await;
     Ok(())
 }
 

@@ -32,7 +32,7 @@ async fn a_program_that_is_open_for_writing_starts_when_it_is_closed() {
         (|| File::options().append(true).open(&program), || ct_peer!({ program: &program, args: ["-c", ""] }));
     let writer = open().unwrap();
     let error = refused(start()).await;
-    says(&error, &["Text file busy", "close the file before the start"]);
+    says(&error, &["Text file busy", "close the file before you start it"]);
     drop(writer);
     // On a busy machine, the retries may end before the file is closed.
     until("a start that waited for the file", async || {
@@ -64,7 +64,7 @@ async fn each_hint_fits_its_error() -> peer::Result {
         (at(&"long".repeat(100)), None),
         (StartOptions::new().program("sleep 1"), Some("put the arguments into `args`")),
         (StartOptions::new().program("Cargo.toml"), Some("write `./Cargo.toml`")),
-        (StartOptions::new().program("sleep").env([("PATH", "/nowhere")]), Some("another `PATH`")),
+        (StartOptions::new().program("sleep").env([("PATH", "/nowhere")]), Some("a different `PATH`")),
     ] {
         let error = refused(peer::start_link(options)).await.to_string();
         let given = error.split_once("help: ").map(|(_, hint)| hint);

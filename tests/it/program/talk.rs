@@ -22,7 +22,7 @@ async fn calls_fail_at_once_and_messages_are_noted() -> peer::Result {
             assert_eq!(error.node(), Some(peer.node().as_str()));
             says(
                 &error,
-                &["add`", "a peer that was started with `program` has no functions", "use the program's own client"],
+                &["add`", "a peer that was started with `program` has no functions", "through its own client library"],
             );
         }
         peer.cast(add, (1, 2));

@@ -54,7 +54,7 @@ async fn a_program_has_one_too() -> peer::Result {
 async fn it_is_one_or_the_other_directory() -> peer::Result {
     let error = ct_peer!({ own_dir: true, current_dir: "/" }).await.unwrap_err();
     assert!(error.is_bad_option());
-    says(error, &["`current_dir: \"/\"`", "remove one of them"]);
+    says(error, &["`current_dir: \"/\"`", "remove either `own_dir` or `current_dir`"]);
     let peer = ct_peer!({ own_dir: false, current_dir: "/" }).await?;
     assert_eq!(peer.call(folder, ()).await?, PathBuf::from("/"));
     Ok(())

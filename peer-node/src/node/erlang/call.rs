@@ -43,7 +43,7 @@ pub(in crate::node) fn run(
         let length = outcome.as_ref().map_or_else(|(_, exception)| exception.len(), Vec::len);
         match outcome {
             _ if length + MARGIN > node.limit() => {
-                let text = "its result or exception exceeds the message size limit";
+                let text = "the function's result or exception exceeds the message size limit";
                 node.queue(&ToOrigin::Refused { seq, refusal: Refusal::TooLarge, text }, &[]);
             }
             Ok(result) => {

@@ -124,9 +124,8 @@ pub(in crate::node) fn full_name(name: &str, is_long: bool, origin: Option<&str>
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
     let host = match host {
         _ if name == "undefined" => return Err("a Rust node cannot have the dynamic name `undefined`".to_owned()),
-        "" if is_long => {
-            qualified_host(origin).ok_or("a long name needs a domain, and this machine has none: set `host`")?
-        }
+        "" if is_long => qualified_host(origin)
+            .ok_or("a long node name needs a domain, and this machine has none: set the option `host`")?,
         "" => name::short_host(),
         host => host.to_owned(),
     };

@@ -224,7 +224,7 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
 pub fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(head)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);
-    let text = &format!("the {name} has {length} bytes, and the limit is {limit}: raise `frame_limit`");
+    let text = &format!("the {name} has {length} bytes, and the limit is {limit}: raise the option `frame_limit`");
     match (&*name, items) {
         ("reply", 4) => {
             message::header(&ToOrigin::Refused { seq: reader.unsigned()?, refusal: Refusal::TooLarge, text }, out);

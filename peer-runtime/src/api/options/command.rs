@@ -33,8 +33,10 @@ impl Hidden {
         let program = lines.iter().find_map(|line| line.strip_prefix("program: "));
         let words = command.get_args().chain([command.get_program()]);
         let has_nul = words.chain(command.get_current_dir().map(Path::as_os_str)).any(|word| word == HAD_NUL);
-        let user = "remove it, and start the program behind `setpriv --reuid=USER --regid=GROUP --clear-groups`";
-        let output = "remove it, and read the output with `Peer::output` or `Peer::wait_for_line`";
+        let user = "remove that setting from the `Command`, and put `setpriv --reuid=USER --regid=GROUP \
+            --clear-groups` in front of the program's command line";
+        let output =
+            "remove that setting from the `Command`, and read the output with `Peer::output` or `Peer::wait_for_line`";
         let settings = [
             (has_nul, "a NUL byte", "remove it"),
             (is_set("uid"), "`uid`", user),
@@ -43,7 +45,7 @@ impl Hidden {
             (
                 after("args: [").zip(program).is_some_and(|(first, program)| first != program),
                 "`arg0`",
-                "remove it, and start a symbolic link with that name",
+                "instead of setting `arg0`, start the program through a symbolic link with that name",
             ),
             (is_file("stdin"), "a file or pipe as `stdin`", "set `Stdio::piped()`, and write with `Peer::input`"),
             (is_file("stdout"), "a file or pipe as `stdout`", output),

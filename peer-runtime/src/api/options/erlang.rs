@@ -167,7 +167,12 @@ impl Erlang {
         let has_release = |root: &PathBuf| root.join("releases").join(release).is_dir();
         match &self.install {
             Some(root) if has_release(root) => return Ok(()),
-            Some(_) => return refuse("`Erlang::install` selects another release: remove one of them"),
+            Some(_) => {
+                return refuse(
+                    "`Erlang::install` selects another release: remove either `Erlang::install` or the \
+                     option `release`",
+                );
+            }
             None => {}
         }
         let found = installations().into_iter().find(has_release);

@@ -10,7 +10,7 @@ impl NamedPorts {
     pub(crate) fn get(&self, name: &str) -> u16 {
         let Some((_, port)) = self.0.iter().find(|(known, _)| known == name) else {
             let known: Vec<_> = self.0.iter().map(|(known, _)| known).collect();
-            panic!("this node has no port {name:?}: add it to `ports`, which has {known:?}")
+            panic!("this node has no port {name:?}: add the name to the option `ports`, which has {known:?}")
         };
         *port
     }

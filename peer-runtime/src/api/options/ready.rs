@@ -220,7 +220,9 @@ impl ReadyCondition {
     /// The reason why this condition can never hold, if there is an obvious one.
     pub(super) fn problem(&self) -> Option<&'static str> {
         match self {
-            Self::Line(text) if text.is_empty() => Some("the text is empty; to wait for no line, use `Ready::Spawned`"),
+            Self::Line(text) if text.is_empty() => {
+                Some("the text is empty; if the start should not wait for any line, use `Ready::Spawned`")
+            }
             Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
             Self::Tcp(at) if at.port() == 0 => Some("write the port that the program listens on, not 0"),
             Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => Some("the path is empty"),

@@ -46,7 +46,8 @@ impl StartOptions {
             return refuse(
                 "release",
                 format!("{release:?}"),
-                "also set `exec` to the name of the program; for an OTP release, set `erlang`",
+                "also set the option `exec` to the name of the program; for an OTP release, set the option \
+                 `erlang` instead",
             );
         }
         self.verify_erlang()?;
@@ -73,7 +74,7 @@ impl StartOptions {
         if let Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) = self.shutdown
             && within < SHORTEST_SHUTDOWN
         {
-            let problem = format!("it must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
+            let problem = format!("the time limit must be at least {}, or peer::UNLIMITED", display(SHORTEST_SHUTDOWN));
             return refuse("shutdown", self.shutdown, problem);
         }
         if let Some(host) = &self.on {
@@ -87,12 +88,13 @@ impl StartOptions {
             }
         }
         if self.detached == Some(false) && self.connection == Connection::StandardIo {
-            let problem = "the control connection uses standard I/O; set `connection: Connection::Tcp(0)` to keep the \
-                terminal";
+            let problem = "the control connection uses standard I/O, so the node cannot also use the terminal; set \
+                `connection: Connection::Tcp(0)` to keep the terminal";
             return refuse("detached", false, problem);
         }
         if self.detached == Some(false) && self.input == Input::Fed {
-            let problem = "a node that keeps the terminal reads from it; remove `detached: false` to feed the node";
+            let problem = "with `detached: false`, the node reads its input from the terminal; remove `detached: \
+                false` to send input to the node";
             return refuse("input", "Fed", problem);
         }
         match self.frame_limit {
@@ -141,8 +143,8 @@ impl StartOptions {
         let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
         let hint = match option {
             "shutdown" => "use `Shutdown::Graceful`",
-            "env" => "set it in the arguments of `exec`, as in `env NAME=value mydb`",
-            "current_dir" => "set it in the arguments of `exec`, as in `env --chdir=DIR mydb`",
+            "env" => "set the variable in the arguments of `exec`, as in `env NAME=value mydb`",
+            "current_dir" => "set the directory in the arguments of `exec`, as in `env --chdir=DIR mydb`",
             _ => "remove it",
         };
         Err(Error::bad_option(format!("option `{option}` has no effect if `{launcher}` starts the node")).hint(hint))
@@ -154,7 +156,7 @@ impl StartOptions {
             ("release", self.exec.is_some() && self.release.is_some(), "`exec` selects the installation"),
             ("program", self.program.is_some(), "remove one of them"),
             ("on", self.on.is_some(), "write `exec: (\"ssh\", [host, \"erl\"])`"),
-            ("detached", self.detached == Some(false), "the origin always reads its output"),
+            ("detached", self.detached == Some(false), "`peer` always captures the output of an Erlang node"),
         ];
         if let Some((option, _, problem)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
             return refuse("erlang", erlang, format!("it cannot be combined with `{option}`: {problem}"));
@@ -168,10 +170,18 @@ impl StartOptions {
             return Ok(());
         }
         if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() {
-            return refuse("connection", "Distribution", "it reaches only nodes on this machine");
+            return refuse(
+                "connection",
+                "Distribution",
+                "`Connection::Distribution` reaches only nodes on this machine",
+            );
         }
         if self.host.is_some() {
-            return refuse("connection", "Distribution", "the host of such a node is `localhost`: remove `host`");
+            return refuse(
+                "connection",
+                "Distribution",
+                "with `Connection::Distribution`, the host of the node is always `localhost`: remove the option `host`",
+            );
         }
         Ok(())
     }
@@ -180,10 +190,14 @@ impl StartOptions {
         if self.disk
             && (self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some())
         {
-            return refuse("disk", true, "it works only for a peer on this machine, outside containers");
+            return refuse("disk", true, "a simulated disk works only for a peer on this machine, outside containers");
         }
         if self.disk && self.current_dir.is_some() {
-            return refuse("disk", true, "it gives the peer a directory of its own: remove `current_dir`");
+            return refuse(
+                "disk",
+                true,
+                "a simulated disk gives the peer a directory of its own: remove `current_dir`",
+            );
         }
         Ok(())
     }
@@ -192,7 +206,11 @@ impl StartOptions {
         let Some(dir) = &self.current_dir else { return Ok(()) };
         let value = format!("{dir:?}");
         if self.own_dir {
-            return refuse("current_dir", value, "`own_dir` sets the directory, too: remove one of them");
+            return refuse(
+                "current_dir",
+                value,
+                "the option `own_dir` also sets the working directory: remove either `own_dir` or `current_dir`",
+            );
         }
         if has_nul(dir.as_os_str()) {
             return refuse("current_dir", value, NUL);
@@ -222,8 +240,7 @@ impl StartOptions {
             (
                 "exec",
                 self.exec.as_ref().map(Exec::to_string),
-                "`exec` starts a node, and `program` starts anything \
-                else",
+                "`exec` starts a node, and `program` starts anything else, so set only one of these two options",
             ),
             (
                 "connection",
@@ -233,7 +250,7 @@ impl StartOptions {
             (
                 "detached",
                 self.detached.filter(|detached| !detached).map(|detached| detached.to_string()),
-                "the origin always reads the output of a `program`",
+                "`peer` always captures the output of a peer that is started with the option `program`",
             ),
             ("frame_limit", self.frame_limit.map(|limit| limit.to_string()), "a `program` exchanges no messages"),
         ];
@@ -248,12 +265,13 @@ impl StartOptions {
     fn verify_ready(&self) -> Result<(), Error> {
         let Some(ready) = &self.ready else { return Ok(()) };
         let problem = match ready.0 {
-            _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => {
-                Some("it applies only with `program` or `exec`: this node reports when it has started")
-            }
-            ReadyCondition::Line(_) if !self.relays_console() => {
-                Some("with `detached: false`, the origin gets no output")
-            }
+            _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => Some(
+                "this option applies only with `program` or `exec`; this node reports by itself when it has started",
+            ),
+            ReadyCondition::Line(_) if !self.relays_console() => Some(
+                "with `detached: false`, the node prints directly to the terminal, so `peer` cannot wait for a line \
+                 of its output",
+            ),
             _ => ready.0.problem(),
         };
         problem.map_or(Ok(()), |problem| refuse("ready", ready, problem))
@@ -266,16 +284,19 @@ impl StartOptions {
                 && !self.is_erlang()
                 && !name::full_host().contains('.')
             {
-                let problem = format!("this machine's name `{}` has no domain; set `host`", name::full_host());
+                let problem = format!(
+                    "this machine's name `{}` has no domain; set the option `host` to a name with a domain",
+                    name::full_host()
+                );
                 return refuse("longnames", true, problem);
             }
             return Ok(());
         };
         let problem = match (self.longnames, host.contains('.')) {
-            _ if host.contains('@') => Some("it contains `@`; set the part before it with the option `name`"),
+            _ if host.contains('@') => Some("it contains `@`; set the part before the `@` with the option `name`"),
             _ if name::problem(host).is_some() => name::problem(host),
-            (Some(true), false) => Some("a long name needs a domain, such as \"db1.test\""),
-            (Some(false), true) => Some("a short name has no domain: remove `longnames: false`"),
+            (Some(true), false) => Some("a long name needs a domain in its host part, such as \"db1.test\""),
+            (Some(false), true) => Some("a short name has no domain, but this host has one: remove `longnames: false`"),
             _ => None,
         };
         problem.map_or(Ok(()), |problem| refuse("host", format!("{host:?}"), problem))

@@ -99,20 +99,21 @@ impl BootFailure {
             (BootPhase::Ready { advice: Some(advice), .. }, Reason::BootTimeout) => advice,
             (BootPhase::Ready { .. }, Reason::BootTimeout) => "raise `wait_boot`, or correct `ready`",
             (BootPhase::Refused, _) | (_, Reason::NoNode) => {
-                "for your own server, make `let _node = peer::node::enter();` the first line of its main, and set \
-                `ready`; start any other program with `program`, not `exec`"
+                "for your own server, make `let _node = peer_node::enter();` the first line of its main, and set \
+                 `ready`. If the executable is not yours, start it with `program`, not `exec`"
             }
             (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
                 "the program's main must call `started()` on the value that `enter_booting()` returned"
             }
             (BootPhase::Joining, Reason::Exited(1)) => {
-                "Erlang exits without a message if it needs more than 5s to connect to its origin; if the machine is \
-                busy, give tests that start several nodes a `weight`"
+                "Erlang exits without a message if it needs more than 5s to connect to the process that started it; \
+                 if the machine is busy, set `weight` on tests that start several nodes, so that fewer \
+                 tests run at once"
             }
             // Other exit statuses and signals are failures of the program itself.
             (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {
-                "it did not call `peer::node::enter()`: make `let _node = peer::node::enter();` the first line of \
-                its main; start a program that is not yours with `program`, not `exec`"
+                "the executable did not call `peer_node::enter()`: make `let _node = peer_node::enter();` the first \
+                 line of its main. If you cannot change the executable, start it with `program`, not `exec`"
             }
             (BootPhase::Hello { has_exec: false } | BootPhase::Entered { has_exec: false }, _) => {
                 "set PEER_BOOT_DEBUG=1 to see every step of the boot"

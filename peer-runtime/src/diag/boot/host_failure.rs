@@ -60,10 +60,10 @@ const SAID: &[Known] = &[
         "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute files",
         false,
     ),
-    (&["peer: cannot create `"], "set TMPDIR there to a directory in which this user may write", false),
+    (&["peer: cannot create `"], "set TMPDIR on the host to a directory in which this user may write", false),
     (
         &["Exec format error", "cannot execute binary file"],
-        "use a host with the processor architecture of this machine",
+        "use a host that has the same processor architecture as this machine",
         false,
     ),
     (&["not a TTY", "is a terminal"], "remove `-t` from the arguments", false),
@@ -76,16 +76,16 @@ const SAID: &[Known] = &[
     ),
     (
         &["REMOTE HOST IDENTIFICATION HAS CHANGED"],
-        "if you expect the change, remove the old key: `ssh-keygen -R HOST`",
+        "if you expected the host's key to change, remove the old key: `ssh-keygen -R HOST`",
         false,
     ),
-    (&["Host key verification failed"], "connect once by hand, to accept the key of the host", false),
+    (&["Host key verification failed"], "connect once by hand with `ssh`, to accept the key of the host", false),
     (&["administratively prohibited"], "the jump host must allow `AllowTcpForwarding`", false),
     (&["Could not resolve hostname", "Name or service not known"], "check the name of the host", false),
-    (REFUSED, "nothing listens there: does its server run, and is the port right?", true),
+    (REFUSED, "nothing listens there: check that the host's server is running, and that the port is right", true),
     (
         &["Connection timed out", "No route to host"],
-        "the host does not answer: does it run, and does a firewall let you through?",
+        "the host does not answer: check that the host is running, and that no firewall blocks this machine",
         true,
     ),
     (DROPPED, "the host may limit new connections (`MaxStartups`), or block this machine", true),
@@ -118,7 +118,11 @@ const SAID: &[Known] = &[
         "Slurm is busy: run fewer tests at once (`--jobs`)",
         true,
     ),
-    (&["Unable to allocate resources"], "check the arguments of `srun` with `sinfo`", false),
+    (
+        &["Unable to allocate resources"],
+        "check the arguments of `srun` against the partitions and resources that `sinfo` lists",
+        false,
+    ),
     // kubectl
     (&["ErrImage", "ImagePullBackOff", "InvalidImageName"], "check the image in the template of the pod", false),
     (
@@ -181,8 +185,8 @@ impl HostFailure {
                 Some(match cargo::build_command(Path::new(program)) {
                     Some(command) => format!("build the program on this machine first: `{command}`"),
                     None => format!(
-                        "install `{program}` there; for a program of this package, write \
-                        `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies it"
+                        "install `{program}` there, on the host; if it is a binary of this package, write `exec: \
+                         env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies the binary to the host"
                     ),
                 })
             }

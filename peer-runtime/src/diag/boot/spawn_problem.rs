@@ -46,17 +46,25 @@ impl SpawnProblem {
             (Some(Errno::NOEXEC), _) => {
                 &format!("`{program}` is not a program for this machine; if it is a script, add a `#!` line")
             }
-            (Some(Errno::TXTBSY), _) => "a process has the file open for writing: close the file before the start",
-            (Some(Errno::TOOBIG), _) => "shorten `args` or `env`: the operating system limits their total size",
+            (Some(Errno::TXTBSY), _) => {
+                "a process has the file open for writing: close the file before you start it as a peer"
+            }
+            (Some(Errno::TOOBIG), _) => {
+                "shorten the option `args` or `env`: the operating system limits their total size"
+            }
             (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => return no_keeper(),
             (Some(errno), _) => return shortage(errno),
             (None, io::ErrorKind::ResourceBusy) => {
-                "disks need Linux 5.14 on x86_64 or aarch64, and no other seccomp listener above the test; WSL2 has one with \
-                 `networkingMode=mirrored`"
+                "simulated disks need Linux 5.14 or later on x86_64 or aarch64, and the test must not already run \
+                 under another seccomp listener; WSL2 installs such a listener with `networkingMode=mirrored`"
             }
-            (None, io::ErrorKind::TimedOut) => "send SIGCONT to the keeper, or kill it: the next peer starts a new one",
+            (None, io::ErrorKind::TimedOut) => {
+                "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper starts with \
+                 the next peer"
+            }
             (None, io::ErrorKind::NotADirectory) => {
-                "its working directory (`current_dir` or `own_dir`) must exist, and this user must be able to enter it"
+                "the peer's working directory (`current_dir` or `own_dir`) must exist, and this user must be \
+                 able to enter it"
             }
             (None, _) => return None,
         };
@@ -106,7 +114,7 @@ fn not_found(option: &str, program: &str) -> String {
             Some(line) if line.ends_with('\r') => format!("`{shown}` has Windows line endings: convert them"),
             Some(missing) => format!("`{shown}` exists, but the interpreter `{missing}` in its `#!` line does not"),
             None if program.contains('/') => format!("`{shown}` exists, but its dynamic linker does not"),
-            None => format!("if the peer has another `PATH`, write the whole path: `{shown}`"),
+            None => format!("the peer may have a different `PATH` than this process; write the whole path: `{shown}`"),
         };
     }
     let has_arguments =
@@ -116,15 +124,15 @@ fn not_found(option: &str, program: &str) -> String {
         "program" if has_arguments => {
             "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \"7000\"]`"
         }
-        "program" => "install the program, or set `program` to its path",
+        "program" => "install the program, or set the option `program` to its path",
         _ if has_arguments => "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`",
         "erlang" if Path::new(program).ends_with("erl") => {
             "install Erlang (`apt-get install erlang-base`), or set its directory with `Erlang::install`"
         }
         "erlang" => &format!("install `{program}`, or correct its path"),
         _ => {
-            "set `exec` to the path of the program; for a program of this package, write \
-            `exec: env!(\"CARGO_BIN_EXE_name\")`"
+            "set `exec` to the path of the executable; for a binary of this package, write `exec: \
+             env!(\"CARGO_BIN_EXE_name\")`"
         }
     };
     hint.to_owned()
@@ -149,7 +157,7 @@ fn not_permitted(program: &str) -> Option<String> {
     };
     let (found, file) = (fs::metadata(&file).ok()?, file.display());
     Some(if found.is_dir() {
-        format!("`{file}` is a directory: name the program in it")
+        format!("`{file}` is a directory: write the path of the executable inside that directory")
     } else if !found.is_file() {
         format!("`{file}` is not a regular file")
     } else if found.permissions().mode() & 0o111 == 0 {

@@ -159,7 +159,11 @@ impl Controller {
                 Errno::NOSPC
             }),
             Effect::SetUpRing => {
-                self.faults.remark(Remark::Ring, "io_uring is refused (ENOSYS): the disk could not see its syncs");
+                self.faults.remark(
+                    Remark::Ring,
+                    "io_uring is refused (ENOSYS): the simulated disk could not see \
+                    syncs that are made through io_uring",
+                );
                 Some(Errno::NOSYS)
             }
             _ => None,
@@ -224,14 +228,14 @@ impl Controller {
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
-        self.faults.remark(Remark::LostTrack, &format!("the disk cannot track the node's syncs: {error}"));
+        self.faults.remark(Remark::LostTrack, &format!("the simulated disk cannot track the node's syncs: {error}"));
         self.problem.get_or_insert(error);
     }
 
     /// Fails if an earlier error has left the disk unable to tell what the peer has synced.
     pub(super) fn check(&self) -> io::Result<()> {
         let Some(problem) = &self.problem else { return Ok(()) };
-        Err(io::Error::other(format!("the disk cannot tell what the node has synced: {problem}")))
+        Err(io::Error::other(format!("the simulated disk cannot tell what the node has synced: {problem}")))
     }
 
     pub(super) fn process_ended(&mut self) {

@@ -133,7 +133,7 @@ impl Device {
     ) -> io::Result<T> {
         let (done, result) = oneshot::channel();
         self.tell(|disk| drop(done.send(job(disk)))); // The caller may have given up.
-        result.await.map_err(|_| io::Error::other("the thread of the disk has panicked"))?
+        result.await.map_err(|_| io::Error::other("the thread of the simulated disk has panicked"))?
     }
 
     fn tell(&self, job: impl FnOnce(&mut Controller) + Send + 'static) {

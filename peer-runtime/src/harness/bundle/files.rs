@@ -221,7 +221,7 @@ impl Files {
         (&from).take(HEAD).read_to_end(&mut head)?;
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
-            return Err(io::Error::other(format!("a core file; set {}=1 to copy it to `cores`", cores::COPY)));
+            return Err(io::Error::other(format!("this is a core file; set {}=1 to copy it to `cores`", cores::COPY)));
         }
         if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
             return Err(io::Error::other("may hold a secret"));

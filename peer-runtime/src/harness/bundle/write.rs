@@ -72,10 +72,16 @@ impl Bundle<'_> {
 fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
     let variable = run::DIRECTORY;
     let directory = run::parent().ok_or_else(|| {
-        format!("no bundle: this executable is outside cargo's target directory; set {variable} to a directory")
+        format!(
+            "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
+            target directory; set {variable} to a directory"
+        )
     })?;
     write().map_err(|error| {
-        format!("cannot write its bundle to `{}`: {error}; set {variable} to another directory", directory.display())
+        format!(
+            "cannot write the test's failure bundle to `{}`: {error}; set {variable} to another directory",
+            directory.display()
+        )
     })
 }
 

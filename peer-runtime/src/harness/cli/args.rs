@@ -159,7 +159,7 @@ fn adapt(flag: Arg) -> Arg {
         "test_threads" => flag
             .value_name("N")
             .value_parser(number(1..=u32::MAX).map(|threads| threads as usize))
-            .help("Run at most N nodes of this run at once [default: as --jobs]"),
+            .help("Run at most N nodes at once in this test run [default: the value of --jobs]"),
         "logfile" => flag
             .value_parser(PathBufValueParser::new().map(|path| path.display().to_string()))
             .help("Write the report to PATH, not to standard output"),
@@ -190,7 +190,10 @@ fn one_of<T: Copy + Send + Sync>(choices: &'static [(&str, T)]) -> impl TypedVal
 fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
     let seed = given.windows(2).filter(|pair| pair[0] == "--shuffle").find_map(|pair| seed(pair[1].to_str()?).ok());
     let Some(seed) = seed else { return Ok(()) };
-    Err(format!("to set the seed, write `--shuffle={seed}`; to filter by {seed}, write it before `--shuffle`"))
+    Err(format!(
+        "to set the seed, write `--shuffle={seed}`; to use {seed} as a filter of test names, write it \
+         before `--shuffle`"
+    ))
 }
 
 #[cfg(test)]
@@ -242,7 +245,7 @@ mod tests {
             ("--shufle", "unknown flag `--shufle`\n  tip: a similar flag exists: `--shuffle`"),
             ("--threads=2", "`--test-threads`"),
             ("-qx", "unknown flag `-x`\n  tip: `--help` lists all flags"),
-            ("--no-run", "write flags of cargo before the `--`"),
+            ("--no-run", "write cargo's own flags before the `--`"),
             ("--retries=3", "#[peer_test(retries = 2)]"),
             ("--timeout=9", "timetrap = \"30s\""),
             ("--shuffle 7", "`--shuffle=7`"),

@@ -53,12 +53,12 @@ fn unknown(flag: &str, similar: Option<String>) -> String {
         "--retries" | "--retry" | "--reruns" => "set the retries of a test with #[peer_test(retries = 2)]",
         "--threads" => "write `--test-threads`",
         "--no-fail-fast" | "--no-run" | "--release" | "--features" | "--package" => {
-            "write flags of cargo before the `--`: `cargo test --release -- NAME`"
+            "write cargo's own flags before the `--`: `cargo test --release -- NAME`"
         }
         "--filter" | "--name" | "-E" | "-k" => "write the filter without a flag: `cargo test -- NAME`",
         _ => match similar {
             Some(known) => &format!("a similar flag exists: `{known}`"),
-            None => "`--help` lists all flags; write flags of cargo before the `--`",
+            None => "`--help` lists all flags; write cargo's own flags before the `--`",
         },
     };
     format!("unknown flag `{flag}`\n  tip: {tip}")

@@ -209,7 +209,7 @@ impl fmt::Display for Problem {
                 let lines: Vec<String> = exits.iter().map(ToString::to_string).collect();
                 f.write_str(&lines.join("\n"))?;
                 if exits.iter().any(|exit| exit.was_stopping()) {
-                    f.write_str("\n  help: a test that expects this calls `exit_status()` after `stop()`")?;
+                    f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
                 }
                 Ok(())
             }

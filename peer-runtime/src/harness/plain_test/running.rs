@@ -126,8 +126,8 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     }
     for name in scope.spare_held() {
         note(Note::Problem(format!(
-            "`{name}` runs until this executable exits, since a handle to it outlives the test; start a server that \
-            tests share with `peer::start`"
+            "`{name}` runs until this executable exits, since a handle to it outlives the test; if several tests \
+             share this server, start it with `peer::start`"
         )));
     }
     for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {

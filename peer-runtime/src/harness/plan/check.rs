@@ -70,7 +70,8 @@ fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems:
             _ => format!("`weight` of the group at {}", group.place),
         };
         problems.push(format!(
-            "{whose} reserves slots for the nodes of `#[{}]`, which does not exist: add the hook, or remove `weight`",
+            "{whose} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook does not exist: add \
+             the hook, or remove `weight`",
             init.name()
         ));
     }

@@ -45,7 +45,7 @@ impl JUnit {
         let stream = is_stream.then(|| fs::File::options().append(true).open(path)).transpose().map_err(cannot)?;
         let junit = Self { path: path.to_owned(), target, stream, suite, names: HashSet::new() };
         if !is_stream {
-            junit.write_unfinished("it crashed, was killed, or is still running").map_err(cannot)?;
+            junit.write_unfinished("the test executable crashed, was killed, or is still running").map_err(cannot)?;
         }
         Ok(junit)
     }

@@ -16,7 +16,7 @@ const PANICS: usize = 5;
 /// Removes the crashes that do not fail the test from `scope`, and returns a line for each. `default` is the crash
 /// policy for peers that have no policy of their own.
 pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
-    let excused = "; only a failed call or wait showed this to the test";
+    let excused = "; the test learned of this exit only through a failed call or wait";
     let mut lines = Vec::new();
     for (verdict, why) in [(Verdict::Reported, ""), (Verdict::Excused, excused)] {
         let exits = scope.incidents().take(verdict, default);

@@ -17,7 +17,7 @@ const OUTSIDE: &str = "add the option `network: None` to start this peer outside
 
 /// Refuses the options that a peer in a network cannot have.
 pub(super) fn verify(options: &StartOptions) -> Result<(), Error> {
-    let elsewhere = "a peer in a `network` runs on this machine";
+    let elsewhere = "a peer in a `network` must run on this machine";
     if let Some(host) = options.on.as_ref().filter(|host| host.launcher != Launcher::Here) {
         return Err(Error::option("on", host, elsewhere).hint(OUTSIDE));
     }

@@ -93,7 +93,9 @@ impl Network {
         let ids = (0..=u8::MAX).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
         let is_free = |setup: &Setup| networks.get(&setup.subnet).is_none_or(|it| it.strong_count() == 0);
         let setup = ids.map(|id| Setup { id, subnet: Subnet(id as u8), seed }).find(is_free);
-        let setup = setup.ok_or_else(|| io::Error::other("this process has 256 networks: run fewer tests at once"))?;
+        let setup = setup.ok_or_else(|| {
+            io::Error::other("this process has 256 networks, which is the maximum: run fewer tests at once")
+        })?;
         let network = Arc::new(Self { setup, switch, socket: Mutex::new(socket), addresses: Mutex::default() });
         networks.insert(setup.subnet, Arc::downgrade(&network));
         MARKS[usize::from(setup.subnet.0)].store(setup.id, Ordering::Release);

@@ -87,13 +87,15 @@ impl Effect {
             return Some(format!("`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"));
         }
         if let Some((name, _)) = self.times().find(|(_, time)| *time > LONGEST_DELAY) {
-            return Some(format!("`{name}` is longer than an hour: use `cut`"));
+            return Some(format!("`{name}` is longer than an hour: to block the traffic completely, use `cut`"));
         }
         if self.rate == Some(0) {
             return Some("`rate(0)` lets nothing pass: use `cut`".to_owned());
         }
         let is_empty = *self == Self::default();
-        is_empty.then(|| "it has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or `rate`".to_owned())
+        is_empty.then(|| {
+            "the fault has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or `rate`".to_owned()
+        })
     }
 }
 

@@ -71,7 +71,7 @@ impl Session {
                 "reserving an address",
                 format!("a network has at most {} addresses", NODES.len()),
             )
-            .hint("let peers share an endpoint, with the option `network`")
+            .hint("let several peers share one address: pass the same endpoint to their option `network`")
         })?;
         self.state.lock().hosts.insert(host);
         Ok(self.network.endpoint(host))

@@ -23,8 +23,10 @@ pub(in crate::origin) fn verify(name: &str, options: &StartOptions) -> Result<()
         return Ok(());
     }
     if options.endpoint().is_some() {
-        return Err(Error::bad_option("a peer in a `network` cannot join the Erlang cluster of its origin".to_owned())
-            .hint("start `erl -sname NAME` as a `program`, or add the option `network: None`"));
+        return Err(Error::bad_option(
+            "a peer in a `network` cannot join the Erlang cluster of the process that starts it".to_owned(),
+        )
+        .hint("start `erl -sname NAME` with the option `program`, or add the option `network: None`"));
     }
     if !name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-')) {
         let problem = "in an Erlang cluster, a name may contain only the characters a-z, A-Z, 0-9, _ and -";

@@ -130,7 +130,9 @@ impl Setup<'_> {
             && variable(env, "ERL_EPMD_PORT").is_some_and(|port| port != *member.epmd_port().to_string())
         {
             return Err(
-                "`env` sets ERL_EPMD_PORT: use `.cluster(&node)` with `erlang::node().epmd_port(..)`".to_owned()
+                "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to choose the port, \
+                 use `.cluster(&node)` with `erlang::node().epmd_port(..)`"
+                    .to_owned(),
             );
         }
         let cookies = launch::given_flags(&self.base.args, env).into_iter().filter(|flag| flag.name == "-setcookie");

@@ -113,8 +113,10 @@ impl Attempts {
         };
         match look {
             Look::Ready => refuse(
-                "the check succeeds before the program has started, so it may be reaching an earlier server".to_owned(),
-                "stop that server, or give the program a free port; `ready` must fail without the program",
+                "the readiness check succeeds before the program has started, so it may be reaching an earlier server"
+                    .to_owned(),
+                "stop that server, or give the program a free port; the `ready` check must not succeed while your \
+                 program is not running",
             ),
             Look::Never { problem, hint } => refuse(problem, hint),
             Look::NotYet(_) | Look::Ended => Ok(()),
@@ -177,7 +179,8 @@ impl Attempts {
                 // Give no advice for a 5xx status, which is normal for a server that is still starting.
                 *self.advice.lock() = (200..500).contains(&status.code).then(|| {
                     format!(
-                        "correct the URL; if this status means ready, write `Ready::HttpStatus(url, {})`",
+                        "correct the URL; if this HTTP status means that the server is ready, write \
+                         `Ready::HttpStatus(url, {})`",
                         status.code
                     )
                 });
@@ -197,7 +200,7 @@ impl Attempts {
             _ if self.advice().is_some() => return,
             Some(_) => (
                 (Ipv4Addr::LOCALHOST, port).into(),
-                format!("it listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"),
+                format!("the program listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"),
             ),
             None if at.ip() == Ipv4Addr::LOCALHOST => {
                 ((Ipv6Addr::LOCALHOST, port).into(), format!("[::1]:{port} has a listener: write {for_ipv6}"))
@@ -231,7 +234,10 @@ impl Attempts {
             // Double the limit after each timeout. A slow closure then eventually gets enough time, and a closure that
             // blocks forever ties up only a few threads.
             *self.call_limit.lock() = limit.saturating_mul(2);
-            Look::NotYet(format!("its last call: still running after {}: cancelled", display(limit)))
+            Look::NotYet(format!(
+                "the last call of the check was still running after {}, and was cancelled",
+                display(limit)
+            ))
         })
     }
 

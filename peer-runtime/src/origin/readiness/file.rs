@@ -64,7 +64,7 @@ impl Earlier {
         }
         let writer = *writers_among(self.writers.iter().copied(), path).first()?;
         let name = processes::name(writer);
-        Some(format!("`{name}` (os pid {writer}) has had the file open for writing since before the start"))
+        Some(format!("`{name}` (os pid {writer}) has had the file open for writing since before the peer was started"))
     }
 }
 

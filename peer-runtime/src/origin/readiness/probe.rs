@@ -94,7 +94,7 @@ fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
             "install the program of the probe; write its arguments as a list, as in \
             `Ready::Probe((\"redis-cli\", [\"ping\"]))`"
         }
-        io::ErrorKind::PermissionDenied => "name a file that this user may execute",
+        io::ErrorKind::PermissionDenied => "set the probe's program to a file that this user may execute",
         io::ErrorKind::NotADirectory => "do not remove the program's working directory before the program is ready",
         _ if Errno::from_io_error(error) == Some(Errno::NOEXEC) => "if the probe is a script, add a `#!` line",
         _ => return None,

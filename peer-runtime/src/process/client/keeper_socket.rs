@@ -90,7 +90,11 @@ impl KeeperSocket {
     /// Returns the error to report when the keeper does not answer in time.
     pub(super) fn silent(&self) -> io::Error {
         let limit = timeouts::display(KEEPER_ANSWER);
-        let text = format!("the keeper (os pid {}) has not answered for {limit}; is it stopped?", self.keeper);
+        let text = format!(
+            "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, and a signal may \
+             have stopped it",
+            self.keeper
+        );
         io::Error::new(io::ErrorKind::TimedOut, text)
     }
 

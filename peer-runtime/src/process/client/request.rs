@@ -128,7 +128,7 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
         Step::Name | Step::Fork | Step::Execute => error,
         Step::Intercept => io::Error::new(
             io::ErrorKind::ResourceBusy,
-            format!("the kernel refuses the seccomp listener of `disk`: {error}"),
+            format!("the kernel refuses the seccomp listener that the option `disk` needs: {error}"),
         ),
         Step::Network => io::Error::new(io::ErrorKind::NetworkDown, format!("cannot join its network: {error}")),
         Step::Directory => not_entered(&error),

@@ -74,12 +74,17 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
     let faults = [
         (
             has("-name") || has("-sname"),
-            "a flag cannot set the name: use the option `name` with `.distributed()` or `.cluster(&node)`",
+            "the flags `-name` and `-sname` cannot set the node's name: use the option `name` with `.distributed()` \
+             or `.cluster(&node)`",
         ),
-        (is_here && has("-setcookie"), "other users could read `-setcookie`: use `.distributed()` or `.cookie(..)`"),
+        (
+            is_here && has("-setcookie"),
+            "other users could read `-setcookie` and its value in the process list: use `.distributed()` or \
+             `.cookie(..)`",
+        ),
         (
             erlang.cookie.is_some() && erlang.cluster.is_some(),
-            "the cluster has its own cookie: set it with `erlang::node().cookie(..)`",
+            "the cluster has its own cookie: set the cluster's cookie with `erlang::node().cookie(..)`",
         ),
         (
             options.exec.is_some() && erlang.install.is_some(),
@@ -87,13 +92,18 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
         ),
         (
             !is_here && options.connection != Connection::StandardIo,
-            "only standard I/O reaches an Erlang node on another machine: remove `connection`",
+            "an Erlang node on another machine can be controlled only over standard I/O: remove `connection`",
         ),
         (
             !is_here && (erlang.cookie.is_some() || erlang.cluster.is_some()),
-            "`.cookie(..)` and `.cluster(..)` work only on this machine: use `.distributed()`",
+            "`.cookie(..)` and `.cluster(..)` work only on this machine: for a node on another machine, use \
+             `.distributed()`",
         ),
-        (!is_here && erlang.release.is_some(), "`.release(..)` works only on this machine: add `-boot` to `exec`"),
+        (
+            !is_here && erlang.release.is_some(),
+            "`.release(..)` works only on this machine: for another machine, add the flag `-boot` to the \
+             arguments of `exec`",
+        ),
     ];
     faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
 }
@@ -136,7 +146,8 @@ pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<
     let Some(directory) = &erlang.release else { return Ok(None) };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {
-        let problem = "the release has `reboot_system_after_config`, and only standard I/O survives that reboot";
+        let problem = "the release has `reboot_system_after_config` set, and `peer` can control the node across that \
+            reboot only over standard I/O";
         return Err(format!("{problem}: remove `connection`"));
     }
     Ok(Some(release))

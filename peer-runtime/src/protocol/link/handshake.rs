@@ -89,17 +89,18 @@ impl Handshake {
 pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String> {
     match message::decode::<ToOrigin<'_>>(frame) {
         Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL => Err(format!(
-            "it uses protocol version {protocol}, not {PROTOCOL}: rebuild it with the same version of `peer`"
+            "the node uses protocol version {protocol}, not {PROTOCOL}: rebuild the node with the same \
+             version of `peer`"
         )),
         Ok((ToOrigin::Hello { token: proof, build, os_pid, host, home, .. }, _)) => {
             if !same(&proof, token) {
-                return Err("it failed to prove that it is the peer that was started".to_owned());
+                return Err("the process failed to prove that it is the peer that was started".to_owned());
             }
             Ok(Hello { build, os_pid, host: host.to_owned(), home })
         }
         Ok((other, _)) => {
             let other: String = format!("{other:?}").chars().take(SHOWN).collect();
-            Err(format!("its first message is not a hello but {other}"))
+            Err(format!("the node's first message is not a hello (the greeting of the protocol) but {other}"))
         }
         Err(problem) => Err(format!("its first message is {problem}")),
     }

@@ -115,13 +115,21 @@ impl Table {
         }
         let counted = matches!(members, Members::Count(_));
         if *who == Who::Origin && members == Members::Nodes {
-            let hint = "to count arrivals instead, use `.parties(n)` here and in the nodes";
-            return Some(refused("the origin takes no part in a barrier among nodes").hint(hint));
+            let hint = "to wait for a fixed number of participants instead, use `.parties(n)` here and in the nodes";
+            return Some(
+                refused(
+                    "the origin takes no part in a barrier among nodes: with `.among_nodes()`, the \
+                process that started the nodes cannot wait there",
+                )
+                .hint(hint),
+            );
         }
         let is_there = |at: usize| self.meetings[at].1.members == members && self.meetings[at].1.has(who);
         if !counted && self.find(name).is_ok_and(is_there) {
             let hint = "to count each arrival separately, use `.parties(n)`";
-            return Some(refused("this participant is already waiting there, and counts once").hint(hint));
+            return Some(
+                refused("this participant is already waiting at this barrier, and counts only once").hint(hint),
+            );
         }
         None
     }

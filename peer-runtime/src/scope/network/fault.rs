@@ -77,7 +77,9 @@ impl Operation {
             all.push(hosts);
         }
         if all.len() > 1 && union(&all).len() == 1 {
-            return Err(self.invalid("both sides are the same endpoint, whose own traffic never enters the network"));
+            return Err(self.invalid(
+                "both sides are the same endpoint, and traffic from an endpoint to itself never enters the network",
+            ));
         }
         Ok(all)
     }

@@ -21,7 +21,7 @@ use crate::net::switched::rule::{Effect, Rule};
 /// # Ok(()) }
 /// ```
 #[derive(Debug)]
-#[must_use = "the fault begins when this is awaited"]
+#[must_use = "the fault does not begin until you `.await` it"]
 pub struct Link {
     operation: Operation,
     sides: [Side; 2],
@@ -89,7 +89,9 @@ impl Link {
             return Err(operation.invalid(problem));
         }
         if rule.effect.is_cut && rule.effect != Effect::cut() {
-            return Err(operation.invalid("a cut drops every frame: use `link` for other effects"));
+            return Err(
+                operation.invalid("a cut drops every frame, so it cannot have other effects: use `link` for those")
+            );
         }
         let port = match rule.port {
             Some(0) => return Err(operation.invalid("port 0 cannot match any traffic")),

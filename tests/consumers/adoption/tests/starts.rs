@@ -33,7 +33,7 @@ async fn each_node_knows_all_ports_before_its_start(nodes: Nodes) -> peer::Resul
 }
 
 #[peer_test(nodes = 1, ports = ["http"], args = |node| [node.port("htp")])]
-#[should_panic(expected = r#"no port "htp": add it to `ports`, which has ["http"]"#)]
+#[should_panic(expected = r#"no port "htp": add the name to the option `ports`, which has ["http"]"#)]
 async fn an_unknown_port_is_named(_nodes: Nodes) {}
 
 #[peer_test]

@@ -17,7 +17,7 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
     let others: Vec<NodeId> = others.iter().flat_map(|(_, nodes)| nodes).cloned().collect();
     if !others.is_empty() {
         let verb = if others.len() == 1 { "is" } else { "are" };
-        lines.push(format!("{} {verb} also near a limit, or slow to accept connections", subject(&others)));
+        lines.push(format!("{} {verb} also near a resource limit, or slow to accept connections", subject(&others)));
     }
     lines.extend(facts.errors.kept.iter().map(error));
     if facts.errors.left_out > 0 {
@@ -141,7 +141,10 @@ mod tests {
     #[test]
     fn further_findings_are_counted() {
         let lines = lines(&of_limits((1..=8).map(|unaccepted| sockets(9, unaccepted))));
-        assert_eq!(lines[3..], ["`nodes[3]` and 4 more nodes are also near a limit, or slow to accept connections"]);
+        assert_eq!(
+            lines[3..],
+            ["`nodes[3]` and 4 more nodes are also near a resource limit, or slow to accept connections"]
+        );
     }
 
     #[test]

@@ -106,7 +106,11 @@ fn text(finding: &Finding, with_time: bool) -> String {
         Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
             (steps, _) if steps.is_empty() => unanswered(request),
             (steps, Some(age)) => {
-                format!("{}; this was its path {} before the failure:{steps}", unanswered(request), tenths(age))
+                format!(
+                    "{}; this was the request's chain of waits {} before the failure:{steps}",
+                    unanswered(request),
+                    tenths(age)
+                )
             }
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
@@ -151,7 +155,7 @@ fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String 
         0 => format!("lacks a {kind}{function} that all other nodes have"),
         _ => format!("has only {own} of the {usual} {kind}s{function} that each other node has"),
     };
-    format!("{node} {has}: it has ended, or the node has another role; on {} it is {place}", example.node)
+    format!("{node} {has}: either that work has ended, or the node has another role; on {} it is {place}", example.node)
 }
 
 fn indent(text: &str) -> String {

@@ -216,7 +216,9 @@ fn alone(finished: &Finished) -> String {
         1 => "the earlier test".to_owned(),
         before => format!("the {before} earlier tests"),
     };
-    format!("\n\nran alone: nextest runs each test of a sequence in its own process, so {which} did not run here")
+    format!(
+        "\n\nthis test ran alone: nextest runs each test of a sequence in its own process, so {which} did not run here"
+    )
 }
 
 /// The number of the round, if the test is repeated.

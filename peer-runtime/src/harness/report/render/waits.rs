@@ -92,7 +92,8 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
         let _ = write!(text, "\n  {} also waits for such a lock, {}", who(waiter), waiter.trace.place());
     }
     if let Some(age) = cycle.age {
-        let _ = write!(text, "\n  this is the state {} before the failure, until a client gave up", tenths(age));
+        let _ =
+            write!(text, "\n  this is the state {} before the failure; it lasted until a client gave up", tenths(age));
     }
     if cycle.way_out == Some(WayOut::Timer) {
         text.push_str("\n  a time-out in the server would end one of these waits");
@@ -121,7 +122,9 @@ fn title(cycle: &Cycle) -> String {
     match (others, cycle.members.len(), member.state) {
         ([_, ..], ..) => format!("{first} {what} a deadlock with {}: their {kinds} wait for each other", list(others)),
         (_, 1, Activity::Waits(Some(WaitKind::Permit))) => {
-            format!("{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait for one more")
+            format!(
+                "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait for one more permit"
+            )
         }
         (_, 1, _) => format!("{first} {what} a deadlock: a {kind} waits for itself"),
         _ => format!("{first} {what} a deadlock: its {kinds} wait for each other"),

@@ -61,7 +61,11 @@ impl ListenerInbox {
     /// listeners may have arrived, and the last one is used.
     pub(crate) fn take(self) -> io::Result<Listener> {
         let listener = self.socket.incoming().map_while(Result::ok).filter_map(receive).last();
-        listener.ok_or_else(|| io::Error::other("its seccomp listener did not arrive; raise `ulimit -n`"))
+        listener.ok_or_else(|| {
+            io::Error::other(
+                "the peer's seccomp listener (a file descriptor) did not reach this process; raise `ulimit -n`",
+            )
+        })
     }
 }
 

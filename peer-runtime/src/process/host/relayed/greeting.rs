@@ -143,7 +143,9 @@ async fn hear(
                     Ok((Relayed::Control(FromRelay::Hello(hello)), _)) if hello.protocol == PROTOCOL => {
                         Ok((*hello, input.into_inner()))
                     }
-                    _ => Err(HostProblem::Other("its relay has another version of `peer`".to_owned())),
+                    _ => Err(HostProblem::Other(
+                        "peer's helper process on the host has another version of `peer`".to_owned(),
+                    )),
                 };
             }
             None => match output.read(stream.spare()).await {

@@ -79,7 +79,8 @@ impl LauncherProcess {
     pub(super) fn failed_removal(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(
-                "the removal of its container, pod or job has timed out, and continues in the background".to_owned(),
+                "the removal of the host's container, pod or job has timed out, and continues in the background"
+                    .to_owned(),
             );
         }
         self.said.text().lines().find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))

@@ -54,7 +54,7 @@ impl Upload {
             // Read the files off the I/O thread, because they are large.
             self.files = tokio::task::spawn_blocking(read).await??.into();
         }
-        let lost = || io::Error::other(format!("the copy in `{folder}` has disappeared from the host"));
+        let lost = || io::Error::other(format!("the uploaded copy in `{folder}` has disappeared from the host"));
         let (name, content) = self.files.pop_front().ok_or_else(lost)?;
         let packed = if unpacker == "zstd" { compress(&content).await } else { None };
         let (unpacker, sent) = packed.as_ref().map_or(("cat", &content), |packed| ("zstd", packed));

@@ -58,8 +58,9 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
 impl Release {
     pub(super) fn read(root: PathBuf) -> Result<Self, String> {
         let path = root.join("releases/start_erl.data");
-        let found = read(&path)
-            .map_err(|problem| format!("it is not the directory of a release of `mix` or `rebar3`: {problem}"))?;
+        let found = read(&path).map_err(|problem| {
+            format!("the path is not the directory of a release that `mix` or `rebar3` built: {problem}")
+        })?;
         let found = String::from_utf8_lossy(&found);
         let mut versions = found.split_whitespace();
         let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {

@@ -14,7 +14,7 @@ pub(super) fn check(host: &Host) -> Result<(), String> {
     flags::refuse(
         host,
         &["--detach", "-d", "-id", "-td", "-itd", "-tid"],
-        "standard input and output are the connection to the container",
+        "`peer` needs standard input and output as its connection to the container",
     )
 }
 

@@ -12,11 +12,15 @@ pub(super) const UNSET: [&str; 4] = ["SLURM_LABELIO", "SLURM_STDINMODE", "SLURM_
 pub(super) fn check(host: &Host) -> Result<(), String> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
         if flags::values(host, &names).iter().any(|count| !matches!(*count, "1" | "1-1")) {
-            flags::refuse(host, &names, "each peer is one task on one machine; `--cpus-per-task` gives it processors")?;
+            flags::refuse(
+                host,
+                &names,
+                "each peer is one task on one machine; use `--cpus-per-task` to give a peer more processors",
+            )?;
         }
     }
     let streams = ["--label", "-l", "--input", "-i", "--output", "-o", "--pty"];
-    flags::refuse(host, &streams, "standard input and output are the connection to the job")
+    flags::refuse(host, &streams, "`peer` needs standard input and output as its connection to the job")
 }
 
 pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {

@@ -305,7 +305,11 @@ fn linked_3_crashes_it() {
 #[test]
 fn a_linked_server_in_a_static_outlives_its_plain_test() {
     let ran = run(&["linked_1", "linked_2"]);
-    assert!(ran.has(0, 0, 0).text.contains("start a server that tests share with `peer::start`"), "{}", ran.text);
+    assert!(
+        ran.has(0, 0, 0).text.contains("if several tests share this server, start it with `peer::start`"),
+        "{}",
+        ran.text
+    );
     assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("so the run fails"));
 }
 
