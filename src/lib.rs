@@ -205,6 +205,8 @@ macro_rules! ct_peer_name {
 /// Defines the `main` of a test target with `harness = false`. It runs all `#[peer_test]`s and [groups](peer_group) of
 /// the target in parallel.
 ///
+/// Needs the feature `harness`.
+///
 /// It accepts the flags of libtest and further ones, which `--help` lists. The book describes the flags
 /// (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and slots (`docs/src/groups.md`).
 ///

@@ -8,6 +8,8 @@ use super::reader::{Problem, Reader};
 /// The error returned when a value cannot be converted to an Erlang term, or a term cannot be converted to the
 /// requested type.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// let error = peer::erlang::Term::new(&f64::NAN).unwrap_err();
 /// assert_eq!(error.to_string(), "NaN is not a valid Erlang float");

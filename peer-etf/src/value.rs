@@ -12,6 +12,8 @@ use super::writer;
 
 /// An atom: the name of a constant, such as `ok`.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// use peer::erlang::Atom;
 /// assert_eq!(Atom::new("badarg").as_str(), "badarg");
@@ -55,6 +57,8 @@ impl PartialEq<&str> for Atom {
 /// Text that is encoded as an Erlang string, which is a list of characters. Use it for functions that expect such a
 /// string, because a plain `String` is encoded as a binary.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// use peer::erlang::{Charlist, Term};
 /// let arguments = Term::new(&("a binary", Charlist::new("a list")))?;
@@ -79,6 +83,8 @@ impl Charlist {
 
 /// A wrapper for values that are sent to Elixir: each `None` inside is encoded as `nil` instead of `undefined`.
 ///
+/// Needs the feature `erlang`.
+///
 /// `Erlang::none_as_nil` does this for everything that a test sends to a peer.
 ///
 /// ```
@@ -92,6 +98,8 @@ impl Charlist {
 pub struct NoneAsNil<T>(pub T);
 
 /// The identifier of a process of an Erlang node.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```
 /// use peer::erlang::{Pid, Term};
@@ -126,6 +134,8 @@ impl Pid {
 
 /// An Erlang reference: a value that is unique across all nodes.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// use peer::erlang::{Reference, Term};
 /// let bytes = b"\x83\x5a\0\x01\x77\x06a@host\0\0\0\x07\0\0\0\x09"; // of `term_to_binary(make_ref())`
@@ -147,6 +157,8 @@ pub struct Reference {
 }
 
 /// Any Erlang term.
+///
+/// Needs the feature `erlang`.
 ///
 /// You rarely need a `Term`, because calls accept and return any serde type. Use it for terms that serde types cannot
 /// express, and for terms of unknown shape. `Display` formats a term as the Erlang shell does.
@@ -206,6 +218,8 @@ pub enum Term {
 }
 
 /// The key-value pairs of a map. Comparisons ignore their order.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```
 /// use peer::erlang::{Pairs, Term};

@@ -8,6 +8,8 @@ use super::operation::Operation;
 
 /// The consistency rules that a `History` is checked against. To write your own, implement [`Model`](super::Model).
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// use peer::history::{Checker, History};
 /// async fn check_again<C: Checker>(path: &str) -> peer::Result {

@@ -13,6 +13,8 @@ const LISTED: usize = 2;
 
 /// Checks that a store of strings is linearizable. Each key starts as `""`.
 ///
+/// Needs the feature `faults`.
+///
 /// Appending unique values finds the most bugs, because every later get reveals an append that was lost or applied
 /// twice.
 ///
@@ -31,6 +33,8 @@ const LISTED: usize = 2;
 pub struct KeyValue(());
 
 /// A request to a [`KeyValue`] store. The reply to a get is `Some(value)`; the reply to a put or an append is `None`.
+///
+/// Needs the feature `faults`.
 ///
 /// ```no_run
 /// # use peer::history::{History, KeyValue, KeyValueInput};

@@ -20,6 +20,8 @@ const STATE_BYTES: usize = 128;
 /// A sequential model of your system. A value of this type is the state of one key, and each key starts with the
 /// default value.
 ///
+/// Needs the feature `faults`.
+///
 /// ```
 /// use peer::history::{History, Model, Verdict};
 ///

@@ -15,6 +15,8 @@ use super::search::{Machine, StateId};
 
 /// Checks that each key is a linearizable register, which starts empty.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// # use peer::history::{History, Registers};
 /// # async fn get(key: &str) -> std::io::Result<Option<u64>> { Ok(None) }
@@ -31,6 +33,8 @@ use super::search::{Machine, StateId};
 pub struct Registers<V>(PhantomData<V>);
 
 /// A request to one of the [`Registers`]. See `peer::history::Invocation` for an example.
+///
+/// Needs the feature `faults`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RegisterInput<V> {
@@ -45,6 +49,8 @@ pub enum RegisterInput<V> {
 }
 
 /// The reply to a [`RegisterInput`]. See `peer::history::Invocation` for an example.
+///
+/// Needs the feature `faults`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RegisterOutput<V> {

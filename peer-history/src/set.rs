@@ -16,6 +16,8 @@ const LISTED: usize = 4;
 
 /// Checks that each key is a set that neither loses nor invents elements.
 ///
+/// Needs the feature `faults`.
+///
 /// The last read must begin after all acknowledged adds, and contain their elements. Earlier reads may be stale. No read
 /// may contain an element that was not added. Order and duplicates do not matter.
 ///
@@ -34,6 +36,8 @@ const LISTED: usize = 4;
 pub struct Set<T>(PhantomData<T>);
 
 /// A request to a [`Set`]. The reply to a read contains the elements; the reply to an add is empty.
+///
+/// Needs the feature `faults`.
 ///
 /// ```no_run
 /// # use peer::history::{History, Set, SetInput};

@@ -19,6 +19,8 @@ const ONE_IN: usize = 20;
 
 /// The result of a check. The string in a variant explains the result for a report. See [`Model`](super::Model) for an
 /// example.
+///
+/// Needs the feature `faults`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {

@@ -1,6 +1,8 @@
 //! Records the requests of clients and the replies that they received, and checks that a correct system could have
 //! given those replies.
 //!
+//! Needs the feature `faults`.
+//!
 //! A [`History`] has one of these checkers:
 //!
 //! | checker | operations | checks |

@@ -59,6 +59,8 @@ pub mod node {
 
 /// Erlang terms, Erlang nodes as peers, and this process as a node of an Erlang cluster.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// use peer::erlang::{Atom, Term};
 /// let reply: Result<u8, Atom> = Term::new(&(Atom::new("error"), Atom::new("enoent")))?.get()?;

@@ -241,6 +241,8 @@ impl Error {
     }
 
     /// Returns the exception that a function on an Erlang node raised, or `None` for any other error.
+    ///
+    /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
     pub fn exception(&self) -> Option<&Exception> {
         match &self.0.kind {

@@ -12,6 +12,9 @@ use std::time::SystemTime;
 ///
 /// `Failure` does not implement `std::error::Error`, so that every type that does can be converted to it.
 ///
+/// In a test with nodes, the conversion blocks briefly while the test records the state of its nodes. So avoid `Failure` for
+/// errors that a loop handles and retries.
+///
 /// ```
 /// fn parse() -> peer::Result<u32> {
 ///     Ok("seven".parse::<u32>()?)

@@ -22,6 +22,8 @@ use crate::term::{self, Atom, Pid, Term};
 
 /// A call to a function on another node, created by [`Node::call`](super::Node::call). Await it to get the result.
 ///
+/// Needs the feature `erlang`.
+///
 /// The call times out after 5 s, unless [`timeout`](Self::timeout) sets another limit. After a timeout, the function
 /// keeps running on the other node.
 ///

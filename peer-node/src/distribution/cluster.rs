@@ -47,6 +47,8 @@ pub(super) struct Cluster {
 
 /// A node connected to this node or disconnected from it. [`NodeMonitor`] reports these events.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// use peer::erlang::{self, NodeEvent};
 /// # use std::time::Duration;
@@ -399,6 +401,8 @@ impl fmt::Debug for Cluster {
 
 /// Reports when nodes connect and disconnect. [`Node::monitor_node`](super::Node::monitor_node) and
 /// [`Node::monitor_nodes`](super::Node::monitor_nodes) create it.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```no_run
 /// use peer::erlang::{self, NodeEvent};

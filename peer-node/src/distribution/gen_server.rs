@@ -10,6 +10,8 @@ use crate::term::{Atom, Pid, Reference, Term};
 
 /// The process that waits in `gen_server:call` or `GenServer.call`. OTP's `From`.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```no_run
 /// use peer::erlang::{self, Caller};
 /// # use std::time::Duration;

@@ -35,6 +35,8 @@ use crate::term::{self, Atom, Pid, Reference};
 /// Makes this process a hidden node of an Erlang cluster. Other nodes connect to a hidden node only on request. OTP's
 /// `net_kernel:start/2`.
 ///
+/// Needs the feature `erlang`.
+///
 /// Other nodes can call the `#[remote]` functions of this process, and
 /// send messages to its [`Process`]es.
 ///
@@ -65,6 +67,8 @@ pub fn node() -> NodeOptions {
 }
 
 /// The options of an Erlang node in this process. [`node()`] creates them.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```
 /// use peer::erlang;
@@ -222,6 +226,8 @@ impl std::fmt::Debug for NodeOptions {
 }
 
 /// This process as an Erlang node. [`NodeOptions::start`] creates it.
+///
+/// Needs the feature `erlang`.
 ///
 /// Dropping this value stops the node, and ends all its connections and processes. Use [`stop`](Self::stop) to send
 /// queued messages first.

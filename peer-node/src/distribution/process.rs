@@ -20,6 +20,8 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 
 /// A process of an Erlang [`Node`](super::Node): other nodes can send it messages, link to it and monitor it.
 ///
+/// Needs the feature `erlang`.
+///
 /// [`Node::process`](super::Node::process) creates a process, and dropping it ends it with the reason `normal`. Unlike
 /// an ordinary Erlang process, it does not exit when a linked process exits. Instead it receives a [`Signal`], as with
 /// `trap_exit`.
@@ -47,6 +49,8 @@ pub struct Process {
 }
 
 /// A notification that a linked or monitored process has exited.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```
 /// use peer::erlang::{self, Atom, Signal, Term};

@@ -47,6 +47,8 @@ const STARTER: &str = "erl_child_setup";
 /// process is in a cluster if it is a named peer of an Erlang origin, or if it uses
 /// [`Connection::Distribution`](crate::Connection::Distribution).
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// assert!(peer::erlang::own_node().is_none());
 /// ```

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 /// The unsynced changes that [`Peer::power_off`](crate::Peer::power_off) has undone. `Display` prints the same list of
 /// files as a test report.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// # async fn example(node: peer::Peer) -> peer::Result {
 /// let loss = node.power_off().await?;
@@ -23,6 +25,8 @@ pub struct PowerLoss {
 }
 
 /// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
+///
+/// Needs the feature `faults`.
 ///
 /// ```no_run
 /// # async fn example(node: peer::Peer) -> peer::Result {

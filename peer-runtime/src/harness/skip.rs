@@ -13,6 +13,8 @@ use crate::scope;
 
 /// Skips the calling test or init hook, for the reason `why`. It corresponds to `{skip, Reason}` in Common Test.
 ///
+/// Needs the feature `test`.
+///
 /// This function unwinds like a panic, but prints no message. Call it on the test's thread, or in a task whose panic
 /// the test propagates with [`resume_unwind`]. Anywhere else it does not skip the test; if the test fails, its report
 /// mentions the ineffective call.
@@ -57,6 +59,8 @@ pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output 
 }
 
 /// Adds a comment line to the report of the calling test. It corresponds to `ct:comment/1` in Common Test.
+///
+/// Needs the feature `test`.
 ///
 /// JSON and JUnit reports always contain the comment. The text report contains it only if the test fails. A comment
 /// from a per-test hook is added to that test's report. A comment from a group hook or a suite hook is added to the

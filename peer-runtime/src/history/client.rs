@@ -27,6 +27,8 @@ const ERROR_BYTES: usize = 300;
 /// Records operations in a [`History`](super::History). This type sends no requests: it records the requests that your
 /// own client code sends.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// # use peer::history::{Client, Registers};
 /// # async fn put(node: &peer::Peer, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
@@ -143,6 +145,8 @@ impl<C: Checker> fmt::Debug for Client<C> {
 }
 
 /// An operation in progress. Dropping it leaves the operation's outcome recorded as unknown.
+///
+/// Needs the feature `faults`.
 ///
 /// ```no_run
 /// # use peer::history::{History, RegisterInput, RegisterOutput, Registers};

@@ -41,6 +41,8 @@ pub(crate) fn observe(observer: Observer) {
 
 /// The operations of concurrent clients, with their times and outcomes. Clones share the operations.
 ///
+/// Needs the feature `faults`.
+///
 /// If a test passes although some operations were never covered by a [`check`](Self::check), the test prints a line
 /// about that.
 ///

@@ -32,6 +32,8 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// Injects faults one at a time while a workload runs, and heals each fault before the next begins. A test can run only
 /// one nemesis.
 ///
+/// Needs the feature `faults`.
+///
 /// | variable | effect |
 /// |---|---|
 /// | `PEER_SEED=7` | draws the same schedule again; this does not repeat the run, which also depends on timing |

@@ -13,6 +13,8 @@ const MOST: usize = 100_000;
 
 /// A kind of fault for a [`Nemesis`](super::Nemesis). By default it hits one random node.
 ///
+/// Needs the feature `faults`.
+///
 /// Network faults require a test with `network`. They affect only traffic between nodes, so the test can still reach
 /// every node.
 ///

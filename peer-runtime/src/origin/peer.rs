@@ -120,6 +120,8 @@ impl Peer {
 
     /// Calls a function in an Erlang node by module and name, without waiting for the result.
     ///
+    /// Needs the feature `erlang`.
+    ///
     /// Mirrors OTP's `cast/4`.
     ///
     /// ```no_run
@@ -142,6 +144,8 @@ impl Peer {
 
     /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the node was started with
     /// [`Erlang::elixir`](crate::erlang::Erlang::elixir), and Erlang otherwise.
+    ///
+    /// Needs the feature `erlang`.
     ///
     /// # Errors
     /// `is_badarg` if the code is not valid; an error with an [`exception`](Error::exception) if the code raises an

@@ -8,6 +8,8 @@ use super::current;
 
 /// Returns a writer that prints as `print!` does, and adds the text to the timeline of the current test.
 ///
+/// Needs the feature `test`.
+///
 /// Give the writer to a logger, or use it in a helper function. In the body of a `#[peer_test]`, `println!` and
 /// `eprintln!` reach the timeline without it. With `tracing`, write
 /// `tracing_subscriber::fmt().with_writer(peer::test_writer)`. With `env_logger`, write
@@ -28,6 +30,8 @@ pub fn test_writer() -> TestWriter {
 }
 
 /// The writer that [`test_writer`] returns.
+///
+/// Needs the feature `test`.
 ///
 /// ```
 /// let writer: peer::TestWriter = peer::test_writer();

@@ -24,6 +24,8 @@ impl<T> Address<T> {
     /// Returns a pid for this mailbox, so that Erlang code can send to it. An Erlang node that is not distributed must
     /// send through its group leader: `group_leader() ! {message, Pid, Message}`.
     ///
+    /// Needs the feature `erlang`.
+    ///
     /// ```
     /// let inbox = peer::mailbox::<peer::erlang::Term>("inbox");
     /// assert_eq!(inbox.address().pid(), inbox.address().pid());

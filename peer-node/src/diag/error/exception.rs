@@ -8,6 +8,8 @@ use crate::term::{InvalidTerm, Term};
 
 /// The class of an Erlang exception.
 ///
+/// Needs the feature `erlang`.
+///
 /// ```
 /// assert_eq!(peer::erlang::Class::Throw.to_string(), "throw");
 /// ```
@@ -49,6 +51,8 @@ impl fmt::Display for Class {
 }
 
 /// An exception that an Erlang function raised. [`Error::exception`](crate::Error::exception) returns it.
+///
+/// Needs the feature `erlang`.
 ///
 /// ```no_run
 /// use peer::erlang::{Atom, Class, Erlang};

@@ -17,6 +17,8 @@ pub(super) struct Raise {
 
 /// Raises an exception in the Erlang caller of the current remote function, as Erlang's `throw`, `error` and `exit` do.
 ///
+/// Needs the feature `erlang`.
+///
 /// A Rust caller receives a panic instead.
 ///
 /// ```no_run

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// A machine in a [`Net`](crate::Net): an address, a host name, and ports of its own. Several peers can share one.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// use peer::prelude::*;
 /// #[peer_test(network)]

@@ -33,6 +33,8 @@ pub enum Connection {
     TcpAt(IpAddr, u16),
     /// Erlang distribution. The node joins the cluster of a hidden node in this process, in which Erlang and Rust nodes
     /// can call each other. This works only for peers on this machine.
+    ///
+    /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
     Distribution,
 }

@@ -12,6 +12,8 @@ use crate::scope::{self, Scope};
 /// Describes a node of a `#[peer_test]` that has not started yet. A start option that is written as a closure receives
 /// a `Member` as its argument.
 ///
+/// Needs the feature `test`.
+///
 /// ```no_run
 /// use peer::prelude::*;
 /// fn seeds(node: &peer::Member) -> String {

@@ -11,6 +11,8 @@ use serde::Serialize;
 /// with the other nodes. It is the only parameter of such a test. Akka's multi-node tests and sbt's multi-jvm work in
 /// the same way; OTP has no equivalent.
 ///
+/// Needs the feature `test`.
+///
 /// The body runs in every node at once. If it panics, returns an error or skips in one node, so does the test. When one
 /// rank fails, all other ranks are stopped. The report shows the rank that failed first, with the source location and
 /// the backtrace.

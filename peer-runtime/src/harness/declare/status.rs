@@ -8,6 +8,8 @@ use peer_base::util::timeouts;
 /// The status of a test, which an `#[end_per_testcase]` hook can take as a parameter. It corresponds to `tc_status` in
 /// Common Test.
 ///
+/// Needs the feature `test`.
+///
 /// ```no_run
 /// use peer::prelude::*;
 ///

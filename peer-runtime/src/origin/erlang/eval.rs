@@ -22,6 +22,8 @@ const EVAL: &str = "eval";
 
 /// Source code that is evaluated in an Erlang node when this value is awaited.
 ///
+/// Needs the feature `erlang`.
+///
 /// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless [`timeout`](Self::timeout)
 /// sets another limit.
 ///

@@ -6,6 +6,8 @@ use crate::scope::nodes::Nodes;
 
 /// One side of a network fault: a [`Peer`], an [`Endpoint`], [`Nodes`], or a slice, array or vector of those.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// # use peer::prelude::*;
 /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {

@@ -11,6 +11,8 @@ use crate::scope::handle::Scope;
 
 /// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
 ///
+/// Needs the feature `faults`.
+///
 /// ```no_run
 /// # use peer::prelude::*;
 /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {

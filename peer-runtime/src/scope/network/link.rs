@@ -10,6 +10,8 @@ use crate::net::switched::rule::{Effect, Rule};
 
 /// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.
 ///
+/// Needs the feature `faults`.
+///
 /// Each property applies separately to each direction of each pair of endpoints. If two faults set the same property
 /// for a frame, the newer fault wins. An invalid value fails with `is_bad_option`, and changes nothing.
 ///
