@@ -99,6 +99,7 @@ impl Stream {
     }
 
     /// The next item that has arrived completely.
+    #[expect(clippy::should_implement_trait, reason = "the item borrows from the stream")]
     pub fn next(&mut self) -> Result<Option<Item<'_>>, TooLong> {
         if self.dialect.is_some() {
             return self.next_translated();
