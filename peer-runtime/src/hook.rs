@@ -30,7 +30,8 @@ impl Extension for Runtime {
         #[cfg(any(hosts, feature = "erlang"))]
         crate::process::launch::proxy_shell::serve_if_asked(args);
         net::serve_if_asked(args);
-        // Exit handlers run in reverse order: these two run last, and `end_keeper` after `leave_all`.
+        // Exit handlers run in reverse order of registration. So these two run after all others: first `leave_all`,
+        // then `end_keeper`.
         os::at_exit(client::end_keeper);
         os::at_exit(host::leave_all);
         is_test_executable()
@@ -68,14 +69,15 @@ impl Extension for Runtime {
         Box::new(move || stack.path())
     }
 
-    /// Without the feature `stacks`, a test pays nothing for source locations.
+    /// Without the feature `stacks`, no stack is captured, which saves the cost of finding source locations.
     #[cfg(not(stacks))]
     fn capture_stack(&self) -> CapturedStack {
         Box::new(|| None)
     }
 }
 
-/// Whether this executable has tests. If so, registers the functions that run them in nodes.
+/// Returns whether this executable has tests. If it does, also registers the remote functions that run those tests in
+/// nodes.
 #[cfg(feature = "test")]
 fn is_test_executable() -> bool {
     let is_test = harness::is_test_executable();

@@ -1,6 +1,8 @@
 //! Implementation detail of the `peer` crate: the origin, the keeper, scopes, faults and the test harness.
 //!
-//! Use this crate only through `peer`: its own interface changes without notice. A module imports only those declared above it.
+//! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
+//!
+//! Each module below imports only the modules that are declared before it.
 
 mod util;
 
@@ -41,7 +43,8 @@ pub mod fuzz;
 #[doc(hidden)]
 pub mod private;
 
-/// Functions for a program that runs as a node: to become a node, to reach the origin, and to stop gracefully.
+/// Functions for code that runs in a node. They turn the process into a node, reach the origin, and stop the node
+/// gracefully.
 ///
 /// ```
 /// // The main of a server that can run as a node. Here it does not.
@@ -57,7 +60,7 @@ pub mod node {
     };
 }
 
-/// Erlang terms, Erlang nodes as peers, and this process as a node of an Erlang cluster.
+/// Erlang support: represent Erlang terms, start Erlang nodes as peers, and join this process to an Erlang cluster.
 ///
 /// Needs the feature `erlang`.
 ///

@@ -1,5 +1,7 @@
-//! The list of tests and hooks that are running in this process. It is used to name them if the process exits, and to
-//! show their nodes' stacks on SIGQUIT.
+//! The list of tests and hooks that are running in this process.
+//!
+//! If the process exits, the list tells which of them were running. On SIGQUIT, it is used to show the stacks of their
+//! nodes.
 
 use std::sync::Arc;
 
@@ -7,7 +9,7 @@ use peer_base::util::mutex::Mutex;
 
 use super::event::Running;
 
-/// The path of each test and hook, and its newest attempt.
+/// For each running test or hook: its path, and its latest attempt.
 static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());
 
 /// A guard that removes a test or a hook from the list when it is dropped.
@@ -19,7 +21,7 @@ pub(crate) fn register(name: &str) -> Registration {
     Registration(name.to_owned())
 }
 
-/// Records `running` as the latest attempt of the registered test or hook with the same name.
+/// Records `running` as the latest attempt of a registered test or hook. The entry is found by `running.name`.
 pub(crate) fn set_attempt(running: &Arc<Running>) {
     if let Some((_, attempt)) = ALL.lock().iter_mut().find(|(name, _)| *name == running.name) {
         *attempt = Some(Arc::clone(running));

@@ -11,7 +11,7 @@ use crate::resources::slots;
 /// Settings from the command line, or else from the environment.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Settings {
-    /// How many nodes may run at once, in all runs of this user together.
+    /// The maximum number of nodes that run at once, counted across all of this user's test runs.
     pub(crate) jobs: Option<u32>,
     /// How many nodes of this run may run at once.
     pub(crate) threads: Option<u32>,
@@ -22,8 +22,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Reads the settings that are not set yet from the environment. An error holds one message for each invalid
-    /// variable.
+    /// Fills in each unset setting from the environment. An error holds one message for each invalid variable.
     pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
         let jobs = |text: &str| setting::number(text, 1..=slots::MOST);
         let threads = |text: &str| setting::number(text, 1..=u32::MAX);

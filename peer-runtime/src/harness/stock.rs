@@ -1,4 +1,5 @@
-//! Runs one test for stock libtest or nextest: builds a plan with that test alone, runs it and reports it.
+//! Runs and reports one test under stock libtest or nextest. The test gets its own *plan*: a tree of groups to run,
+//! which here contains only that test.
 
 use std::panic::resume_unwind;
 use std::sync::LazyLock;
@@ -28,7 +29,8 @@ static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
 ///
 /// # Panics
-/// If the test fails. A test with `#[should_panic]` panics with its own message, which libtest compares.
+/// Panics if the test fails. For a `#[should_panic]` test, the test's own panic message is passed on, so that libtest
+/// can compare it with the expected message.
 #[track_caller]
 pub fn run_test(module: &str, name: &str) {
     let found = TESTS.iter().find(|test| test.module == module && test.name == name);
@@ -43,8 +45,7 @@ pub fn run_test(module: &str, name: &str) {
     let plan = Branch::suite(&[test]);
     let settings = match check(&plan) {
         Ok(settings) => settings,
-        // Return instead of panicking: `#[should_panic]` would accept a panic, whereas libtest fails such a test if it
-        // returns.
+        // Libtest fails a `#[should_panic]` test only if the test does not panic. So print the error and return.
         Err(why) if test.should_panic != ShouldPanic::No => return report::problems(&[why]),
         Err(why) => panic!("peer: {why}"),
     };
@@ -66,7 +67,7 @@ pub fn run_test(module: &str, name: &str) {
     end(test, deciding);
 }
 
-/// Runs the plan and prints its events. Returns the result that decides the verdict.
+/// Runs the tests and hooks in `plan`, and prints their events. Returns the result that decides the test's verdict.
 fn run_and_report(
     plan: &Branch,
     options: Options,
@@ -82,8 +83,8 @@ fn run_and_report(
         // Print the reports on this thread, because libtest captures this thread's output.
         while let Ok(event) = events.next(Duration::MAX) {
             let Some(event) = event else { continue };
-            // Stop at `RunFinished`: an abandoned thread keeps its event sink, so the channel may stay open after the
-            // run.
+            // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the run has abandoned
+            // still holds a sender, which keeps the channel open.
             let is_last = matches!(event, Event::RunFinished(_));
             if let Event::UnitFinished(finished) = &event {
                 deciding = Deciding::choose(deciding, Deciding::of(finished));
@@ -120,7 +121,8 @@ impl Deciding {
         }
     }
 
-    /// Picks the newest failure, or else the newest round that was not skipped.
+    /// Chooses which of two results decides the verdict. The latest failure wins. If nothing failed, the latest run of
+    /// the test that was not skipped wins.
     fn choose(before: Option<Self>, new: Self) -> Option<Self> {
         match before {
             Some(before) if before.verdict.fails() && !new.verdict.fails() => Some(before),
@@ -130,13 +132,13 @@ impl Deciding {
     }
 }
 
-/// Returns the settings for running a single-test plan, or the reason why the test cannot run under this runner.
+/// Returns the settings for running the single test in `plan`. Fails if libtest or nextest cannot run that test.
 fn check(plan: &Branch) -> Result<Settings, String> {
     if !PROBLEMS.is_empty() {
         return Err(PROBLEMS.join("\npeer: "));
     }
     if plan.any(&|branch| branch.group.repeat != Repeat::ONCE) {
-        // A round repeats all tests of the group together, but libtest runs them one by one.
+        // A repeated group runs all its tests together in each round, but libtest runs the tests one by one.
         return Err(needs_main("is repeated"));
     }
     if plan.any(&Branch::needs_plan) && !runner::is_process_per_test() {
@@ -168,8 +170,8 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
     match (deciding, expected) {
         (Err(why), None) => panic!("peer: {why}"),
         (Err(why), Some(_)) => report::problems(&[why]),
-        // The test was skipped, or ran zero rounds. Libtest has no verdict for that, so raise the panic that it
-        // expects, and let the test pass.
+        // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make this
+        // `#[should_panic]` test pass by raising the expected panic.
         (Ok(deciding), Some(expected)) if deciding.as_ref().is_none_or(|deciding| deciding.verdict.is_skip()) => {
             resume_unwind(Box::new(expected))
         }

@@ -18,8 +18,8 @@ use crate::api::observation::{Consuming, Poller};
 
 /// How many keys are in use at once.
 const KEYS: usize = 3;
-/// After this many successful operations, a new key replaces the oldest key. Errors do not count, because the keys that
-/// were written before an outage must still be read after it.
+/// After this many successful operations, a new key replaces the oldest key. Failed operations do not count. This keeps
+/// the keys in use during an outage, so that clients read them again afterwards.
 const SUCCESSES_PER_KEY: usize = 60;
 /// How many bytes of an error are recorded.
 const ERROR_BYTES: usize = 300;
@@ -165,8 +165,8 @@ impl<C: Checker> fmt::Debug for Client<C> {
 pub struct Invocation<C: Checker> {
     client: Client<C>,
     index: usize,
-    /// Marks the request's errors as consumed by the history. The test does not see them, so they cannot excuse a
-    /// crash.
+    /// Records that the request's errors go to the history and not to the test. The test never sees these errors, so
+    /// they do not count as the test having noticed a crash.
     _consuming: Option<Consuming>,
 }
 

@@ -23,8 +23,8 @@ use crate::api::observation::Poller;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_millis(10);
-/// The minimum interval between rounds after an error. Without it, a node that refuses connections would flood the
-/// history.
+/// The minimum pause of a client after an error. Without this pause, a node that refuses connections would flood the
+/// history with failed operations.
 const AFTER_ERROR: Duration = Duration::from_millis(100);
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20 };
 
@@ -43,8 +43,7 @@ pub(crate) fn observe(observer: Observer) {
 ///
 /// Needs the feature `faults`.
 ///
-/// If a test passes although some operations were never covered by a [`check`](Self::check), the test prints a line
-/// about that.
+/// If a test passes without a [`check`](Self::check) of all recorded operations, the test prints a warning.
 ///
 /// If the test fails, its bundle contains the history as `history.txt`, and as `history.bin` for use with
 /// [`load`](Self::load).
@@ -131,7 +130,8 @@ impl<C: Checker> History<C> {
             all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
         });
-        // Poll the rounds as library code, because a round cannot return an error to the test.
+        // Errors inside `round` cannot reach the test. So mark this polling as done by this library, not by the test's
+        // body.
         Poller::Library.runs(poll_all).await
     }
 
@@ -163,7 +163,8 @@ impl<C: Checker> History<C> {
     /// Checks the operations recorded so far, on the calling thread.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        // Search a copy of the operations: if the test times out during the search, its report needs the lock.
+        // Search a copy of the operations, to avoid holding the lock. If the test times out during the search, the
+        // test's report needs that lock.
         let (operations, offset) = {
             let mut log = self.log.lock();
             log.begin_check();

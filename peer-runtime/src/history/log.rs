@@ -23,21 +23,21 @@ pub(crate) struct HistoryOwner {
 
 pub(super) struct Log<C: Checker> {
     pub(super) since: Instant,
-    /// The time from the start of the test to `since`. Reports add it to operation times, so that they match the
-    /// timeline.
+    /// The time from the start of the test to `since`. Reports add this offset to the time of each operation, to match
+    /// the test's timeline.
     pub(super) offset: Duration,
     /// The time of the last event.
     latest: Duration,
     pub(super) operations: Vec<Op<C>>,
     pub(super) successes: usize,
     pub(super) last_unique: u64,
-    /// Can be upgraded only while `History::clients` is running.
+    /// Tells whether `History::clients` is running: this weak reference can be upgraded only during that call.
     pub(super) workload: Weak<()>,
     /// The last verdict, and its counterexample.
     pub(super) checked: Option<(Verdict, Vec<Span>)>,
     /// The test that owns the history. `None` outside a test, and for a loaded history.
     pub(super) owner: Option<HistoryOwner>,
-    /// A caveat that stays raised while some operations have not been checked.
+    /// A pending warning for the test's report. It is present while some operations have not been checked.
     unchecked: Option<Caveat>,
 }
 
@@ -76,7 +76,7 @@ impl<C: Checker> Log<C> {
         self.operations.len() - 1
     }
 
-    /// Withdraws the caveat about unchecked operations, because a check is about to cover all operations so far.
+    /// Withdraws the warning about unchecked operations, because a check is about to cover all operations so far.
     pub(super) fn begin_check(&mut self) {
         self.unchecked.take().inspect(Caveat::withdraw);
     }

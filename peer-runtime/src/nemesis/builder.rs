@@ -142,14 +142,17 @@ impl<'a> Nemesis<'a> {
         Self { schedule: Some(text.into()), ..self }
     }
 
-    /// Runs `workload` while injecting the faults, and drops it after the final gap. All faults are healed by then.
+    /// Runs `workload` while injecting the faults. Drops `workload` after the fault-free gap that follows the last
+    /// fault. All faults are healed by then.
     ///
-    /// The faults and gaps add up to `duration`, or to more if that is needed to run each fault once. Restarts and
-    /// recovery take additional time, so leave room in the `timetrap`. If the workload ends first, the nemesis heals
-    /// the current fault and returns. If the test then passes, it prints a line for each fault that never ran.
+    /// The faults and gaps add up to `duration`. They take longer if `duration` is too short to run each fault once.
+    /// Restarts and recovery take additional time, so leave room in the `timetrap`.
     ///
-    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. The nemesis injects no
-    /// fault into such a node until the workload restarts it.
+    /// If the workload ends before the schedule does, the nemesis heals the current fault and returns. A test that then
+    /// passes prints a line for each fault that never ran.
+    ///
+    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. While a node is down
+    /// for one of these reasons, the nemesis injects no fault into it.
     ///
     /// # Errors
     /// - The workload failed, or it ended before the first fault.

@@ -16,7 +16,8 @@ use crate::scope::Scope;
 /// The name of a node, and how it crashed.
 pub(super) type Crash = (String, Reason);
 
-/// Completes at the first crash of a node, or with `None` once `is_over` has completed and no crash has begun.
+/// Returns the first crash of any of the `nodes`. Returns `None` if no node has begun to crash by the time the future
+/// from `is_over` completes.
 pub(super) fn first_crash<F: Future<Output = ()> + Send + 'static, O: Fn() -> F>(
     nodes: &[Peer],
     scope: &Scope,

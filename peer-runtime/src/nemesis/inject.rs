@@ -22,7 +22,7 @@ pub(super) struct Cluster {
     pub(super) losses: Arc<Mutex<Option<Losses>>>,
 }
 
-/// Whether any power loss so far hit a node that had files, or a node that had synced.
+/// What the power losses so far have found: whether any affected node had files, and whether any had synced.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Losses {
     pub(super) had_files: bool,
@@ -67,8 +67,8 @@ impl Cluster {
         fault.heal().await.map(|()| true)
     }
 
-    /// Injects a network fault, which adds its own band to the timeline. Returns `None` if `action` is not a network
-    /// fault.
+    /// Injects a network fault. The fault records its own time span on the report's timeline. Returns `None` if
+    /// `action` is not a network fault.
     async fn of_network(&self, action: Action, hit: &[Peer]) -> Result<Option<NetFault>, Error> {
         let Some(net) = &self.net else { return Ok(None) };
         let others: Vec<Peer> = self.nodes.iter().filter(|node| !hit.iter().any(|it| it.is(node))).cloned().collect();
@@ -101,7 +101,7 @@ impl Cluster {
             Target::Role(role) => format!("{shown}: {action} {role}"),
         };
         let band = FaultBand::begin(text, names);
-        // Disk faults add their own bands to the timeline.
+        // A disk fault records its own time span on the report's timeline, so only kills and pauses are added here.
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);
         }

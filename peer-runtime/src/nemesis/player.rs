@@ -89,8 +89,8 @@ impl<'a> Player<'a> {
     }
 
     async fn play_steps(&self, Played { schedule, seed }: &Played) -> Result<(), Error> {
-        // Raise a "fault never ran" caveat for each fault. A generated schedule repeats each configured fault with
-        // different nodes and times, so those steps share one caveat. In a schedule file, each line gets its own.
+        // Register a "fault never ran" warning for each fault in advance. In a generated schedule, all steps that come
+        // from the same configured fault share one warning. In a schedule file, each step has its own warning.
         let raise = |fault| self.cluster.scope.caveats().raise(Doubt::FaultNotRun(fault));
         let mut listed = HashMap::new();
         let caveat_of = |step: &Step| match seed {
@@ -139,7 +139,8 @@ impl<'a> Player<'a> {
         io_thread::sleep(time).await;
         for (history, before) in before {
             let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
-            // After the time limit, a single successful operation is enough, because a workload may be slow by design.
+            // Wait for `PROGRESS` successful operations. If that wait times out, accept a single success, because a
+            // workload may be slow by design.
             if eventually(self.recovery, async || has_gained(PROGRESS)).await.is_err() && !has_gained(1) {
                 return Err(self.not_recovered("no operation succeeded", last, history.last_error()));
             }

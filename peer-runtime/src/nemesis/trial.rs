@@ -1,5 +1,5 @@
-//! Collects the nemesis's activity and the histories of one test attempt, for the code that runs and reports the
-//! attempt.
+//! A *trial* collects the injected faults and the histories of one test attempt. The code that runs and reports the
+//! attempt reads them.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;

@@ -35,7 +35,7 @@ impl ScopeNetwork {
     }
 }
 
-// For the harness, and for the end of a test's scope.
+// These methods are used by the harness, and when a test's scope ends.
 #[cfg(feature = "test")]
 impl ScopeNetwork {
     pub(crate) async fn require(&self, _on_lost: impl FnOnce(String)) {

@@ -24,7 +24,8 @@ pub(super) fn other_host(peer: &Incarnation) -> Option<&str> {
     (*host != name::short_host() && *host != name::full_host()).then_some(host)
 }
 
-/// Fails with an error for `operation` if the peer runs where the origin cannot reach the peer's process.
+/// Fails with an error for `operation` if the origin cannot access the peer's process, for example because it runs
+/// behind `ssh`.
 pub(super) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Error> {
     if peer.identity.options.on.is_some() {
         return Ok(()); // The relay on that host can reach the process.

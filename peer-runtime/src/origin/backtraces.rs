@@ -18,7 +18,7 @@ use super::pending_calls::{CallAnswer, QUESTION};
 #[cfg(feature = "test")]
 use crate::os::stack_copy::ProcessCopy;
 
-/// Sets up `panic`, which `peer` has reported, to fetch its backtrace from that peer on demand.
+/// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
 pub(crate) fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let of = Arc::downgrade(peer);
     let backtrace = panic.fetch_with(move |number| of.upgrade().map(|peer| fetch(&peer, number)).unwrap_or_default());
@@ -44,13 +44,13 @@ pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, Str
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 
-/// Asks for the stacks of all threads, which the node copies itself.
+/// Asks the node to copy the stacks of all its threads and send them to the origin.
 #[cfg(feature = "test")]
 pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessCopy> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
 }
 
-/// Asks the peer whether its program has caught the most recent panic at this source location.
+/// Asks the peer whether its own code has caught the most recent panic at this source location.
 #[cfg(feature = "test")]
 pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()

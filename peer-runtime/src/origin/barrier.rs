@@ -21,7 +21,7 @@ pub(super) fn arrive(
     members: Members,
     timeout: Duration,
 ) -> Result<(), Reason> {
-    // A node of this crate has already checked the name.
+    // A node that runs this library checks the name before sending it, so an invalid name is a protocol error.
     barrier::check(name).map_err(|error| Reason::Protocol(error.to_string()))?;
     let (arrived, barrier, since) = (Arc::clone(peer), Arc::from(name), Instant::now());
     let answer: AnswerFn = Box::new(move |verdict| {

@@ -297,8 +297,8 @@ async fn spawn(
     };
     let spawned = match host {
         Some(host) => {
-            // Two launchers may lead to the same machine. The keeper on that machine detects a name clash by comparing
-            // the names without their location.
+            // Two different launcher commands may lead to the same machine. So unless the host has a known name, pass
+            // the peer's name without its location. The keeper on that machine can then detect a name clash.
             let is_named = location.as_ref().is_some_and(Location::is_named);
             host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
         }

@@ -125,8 +125,8 @@ impl UntypedCall {
             }
             CallState::Sent { answer, .. } => match Pin::new(answer).poll(cx) {
                 Poll::Pending => return Poll::Pending,
-                // The table of pending calls answers every call before removing it, so this fallback is not expected to
-                // apply.
+                // The fallback should never be needed, because every pending call is answered before its sender is
+                // dropped.
                 Poll::Ready(answer) => answer.unwrap_or(CallAnswer::TimedOut),
             },
             CallState::Unsent { .. } | CallState::Done => {

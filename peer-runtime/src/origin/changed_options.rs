@@ -10,7 +10,8 @@ use super::location::Location;
 use crate::api::options::{Exec, Host, Launcher, StartOptions};
 use crate::api::peer_ip;
 
-/// Completes the options of a restart with the peer's original options that persist across restarts.
+/// Returns the options for a restart: `new`, plus the peer's original values of the options that persist across
+/// restarts.
 pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
     let (given, now) = (&*old.given, &*old.options);
     inherit_program(&mut new, given);
@@ -46,8 +47,10 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     Ok(StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, ports, ..new })
 }
 
-/// Keeps the old program and the old `ready` if `new` omits them. A restart may change both, but their defaults would
-/// run the test executable instead of the server, and would not wait until the server is ready.
+/// Keeps the old program and the old `ready` if `new` omits them. A restart may set both explicitly.
+///
+/// The defaults would be wrong here: the restart would run the test executable instead of the server, and would not
+/// wait until the server is ready.
 fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
     if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
         (new.exec, new.program, new.erlang) = (given.exec.clone(), given.program.clone(), given.erlang.clone());

@@ -17,8 +17,8 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 /// Maximum number of additional checks after the deadline has passed.
 const SPARE_LOOKS: u32 = 10;
 
-/// Checks the process repeatedly, until it is healthy or has seemed to be exiting for [`LOOK_AT_CRASH`]. A process that
-/// is exiting usually exits before that time is over.
+/// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown signs of exiting for
+/// [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before then.
 pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
@@ -26,12 +26,13 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     loop {
         let of_process = peer.process.ask_condition(look).await;
         if !peer.process.is_here() {
-            // Output may have arrived together with the relay's answer, so handle that output first.
+            // The answer came from the relay on the peer's host. Output may have arrived with it, so handle that output
+            // first.
             io_thread::arrived().await;
         }
         let condition = record(peer, of_process);
-        // Restart the deadline when a crash handler is first seen, so that the handler gets the full time even after an
-        // earlier sign of a crash.
+        // Restart the deadline when a crash handler is first seen. An earlier sign of a crash may have used up part of
+        // the time, and the handler should get all of it.
         if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
@@ -39,8 +40,8 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             return condition;
         }
         if deadline.left().is_zero() {
-            // If earlier checks found a crash handler, retry when this check merely failed to stop the handler's
-            // thread.
+            // The deadline has passed, but retry in one case: an earlier check found a crash handler, and this check
+            // merely failed to stop the handler's thread.
             if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
                 return condition;
             }
@@ -50,14 +51,14 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     }
 }
 
-/// Checks once whether the process seems to be exiting. If so, the recorded start of the exit is no later than now. Can
-/// be called from any thread.
+/// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
+/// unless an earlier time is already recorded. Can be called from any thread.
 pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
     record(peer, peer.process.condition(Look::Gentle)) != Condition::Healthy
 }
 
-/// Combines the condition of the process with the origin's own evidence, and records when the process stopped being
-/// healthy.
+/// Combines `of_process` with what the origin itself knows, such as whether the peer is paused. Also records when the
+/// process stopped being healthy.
 fn record(peer: &Incarnation, of_process: Condition) -> Condition {
     let condition = match of_process {
         Condition::Ending => Condition::Ending,

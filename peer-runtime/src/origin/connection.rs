@@ -41,7 +41,8 @@ pub(super) enum ConnectionEvent {
     Ready,
     /// The peer has missed its heartbeats.
     Silent,
-    /// The connection has ended. There is a reason if the peer violated the protocol or if the origin itself failed.
+    /// The connection has ended. The `Reason` is present if the peer violated the protocol, or if the origin itself
+    /// failed.
     Ended(Option<Reason>),
 }
 
@@ -55,7 +56,7 @@ pub(super) struct ConnectionContext {
     pub(super) heard: Arc<AtomicBool>,
     /// Becomes `true` when the process has exited.
     pub(super) ending: watch::Receiver<bool>,
-    /// A message hook, set if the peer does not speak the Rust dialect of the protocol.
+    /// A hook that handles messages first. It is set only for a peer that is not a Rust node.
     pub(super) intercept: Option<Intercept>,
 }
 
@@ -160,7 +161,8 @@ impl FrameReader {
                 Ok(_) => {}
                 Err(reason) => break Some(reason),
             }
-            // Acknowledge only after waking the callers, because the acknowledgement sends a packet.
+            // Wake the callers before acknowledging the data. The acknowledgement sends a packet, which would delay
+            // them.
             if self.stream.is_delayed() {
                 self.reader.acknowledge();
             }
@@ -227,8 +229,8 @@ impl FrameReader {
 #[derive(PartialEq, Eq)]
 enum Next {
     Frames,
-    /// Let the control task run before reading on, because a test that receives the next message may call the node
-    /// immediately.
+    /// Let the control task run before reading the next message. The control task must first learn that the node has
+    /// started, because the test may react to the next message by calling the node.
     ControlTask,
     /// That was the last message. The rest of the stream is console text.
     Text,
@@ -250,8 +252,8 @@ pub(super) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     }
 }
 
-/// Forwards output to the console. If the output contains a crash notice, first copies the stack of the crashing node,
-/// which waits for that copy.
+/// Forwards output to the console. The output may contain a crash notice, which means that the node is crashing and is
+/// waiting to be inspected. In that case, copies the node's stack first.
 fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
     let Some((line, notice)) = CrashNotice::find(bytes) else { return peer.console.print(source, bytes) };
     peer.crash_site.look(peer.identity.os_pid(), notice);
@@ -348,8 +350,10 @@ pub(super) async fn relay_console(
     }
 }
 
-/// Pings a node whose console has closed, to find out whether its TCP connection is still open. Even if the node has
-/// closed all its descriptors, its blocked `read` keeps the socket open until a message arrives.
+/// Pings a node whose console has closed, to find out whether its TCP connection is still open.
+///
+/// The node may have closed all its descriptors. The origin would not notice that without a ping, because the node's
+/// blocked `read` keeps the socket open until a message arrives.
 fn probe_link(peer: &Incarnation) {
     let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
     if is_tcp && peer.identity.kind != PeerKind::Erlang && peer.link.hello.get().is_some() {

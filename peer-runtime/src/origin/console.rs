@@ -22,7 +22,7 @@ pub(super) struct Console {
     owner: Arc<dyn Owner>,
     since: Instant,
     newest: Mutex<Output>,
-    /// The output of this process and of the peer's processes before and after a restart.
+    /// The stored output of all of the peer's processes. It is shared across restarts.
     spool: Arc<Mutex<Spool>>,
     /// Where the output of this process begins in the spool.
     start: u64,
@@ -121,8 +121,10 @@ impl Console {
     }
 
     /// Whether the main thread has panicked within the last `age`, at a source location where it has not panicked
-    /// before. Repeated panics are ignored because the process has already survived one: on a single-threaded runtime,
-    /// every task panics in the main thread.
+    /// before.
+    ///
+    /// A repeated panic is ignored, because the process has already survived a panic at that location. This can happen
+    /// on a single-threaded runtime, where every task runs in the main thread.
     pub(super) fn has_new_panic_of_main(&self, age: Duration) -> bool {
         let now = self.since.elapsed();
         self.newest.lock().first_panics_of_main().values().any(|time| now.saturating_sub(*time) < age)

@@ -57,7 +57,8 @@ pub(super) struct Control {
     pub(super) launch_spec: LaunchSpec,
     pub(super) orders: mpsc::UnboundedReceiver<Order>,
     pub(super) waiter: Option<BootWaiter>,
-    /// The readiness check of a program, or of a node with the option `ready`. `None` once the peer is ready.
+    /// The readiness check of a peer that is not a node, or of a node with the option `ready`. `None` once the peer is
+    /// ready.
     pub(super) readiness: Option<Arc<Readiness>>,
     pub(super) reservation: Reservation,
     pub(super) begun: Instant,
@@ -103,8 +104,8 @@ impl Control {
         let signs =
             [*peer.life.ending_since.lock(), waits.link_lost_at, peer.crash_site.announced_within(2 * LOOK_AT_CRASH)];
         let at = signs.into_iter().flatten().min().unwrap_or_else(Instant::now);
-        // Release the waiting callers only after `at` is determined. An ending scope waits for them, and must end later
-        // than `at`.
+        // Determine the exit time `at` before releasing the waiting callers. One of them may be a scope that is ending,
+        // and the scope's end time must be later than `at`.
         peer.life.refuse_orders(&mut self.orders);
         let stop = waits.stop.take();
         drop(waits);
@@ -125,8 +126,8 @@ impl Control {
         let reason = ending.reason().clone();
         self.debug(&format!("down: {reason}"));
         drop(self.reservation);
-        // A failed restart does not count as reported, because its caller already has a handle and may ignore the error
-        // or drop the future.
+        // A failed restart does not count as a report of the exit. The caller of `restart` already has a handle to the
+        // peer, so it may ignore the error or drop the future.
         let is_reported = match self.waiter {
             Some(BootWaiter::Start { .. }) => !self.is_restart,
             Some(BootWaiter::Notify(_)) => true,
@@ -148,8 +149,8 @@ impl Control {
         Rules {
             boot_reports: u8::from(identity.kind.dialect().is_some()) + u8::from(self.readiness.is_some()),
             grace: identity.grace(),
-            // With a prefix such as `ssh`, the exit status belongs to the prefix, so it cannot show whether the stop
-            // was graceful.
+            // With a command prefix such as `ssh`, the origin sees only the exit status of the prefix. That status does
+            // not show whether the node stopped gracefully.
             is_graceful: matches!(options.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
             exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },

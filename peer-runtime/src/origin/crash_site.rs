@@ -93,7 +93,7 @@ impl CrashSite {
         *self.site.lock() = Site::Known(report);
     }
 
-    /// Sets an explanation in place of a source location.
+    /// Stores the text `why`, which reports then show instead of a source location.
     pub(super) fn set_explanation(&self, why: &str) {
         self.set(CrashReport { place: Some(why.to_owned()), ..CrashReport::default() });
     }

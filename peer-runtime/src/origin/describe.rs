@@ -72,7 +72,8 @@ impl Snapshot {
         Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), peer: Arc::clone(peer) }
     }
 
-    /// Returns the state at the time of the snapshot, including an exit that the origin learned of only later.
+    /// Returns the state at the time of the snapshot. If the origin has since learned that the peer was already exiting
+    /// then, the state is `Down`.
     fn state(&self) -> PeerState {
         self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
     }
@@ -94,7 +95,7 @@ impl Snapshot {
                     timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
                 )
             }
-            // Only a node can be reported as idle, because the origin does not know what a program is doing.
+            // Only a node can be reported as idle. The origin does not know what other peers are doing.
             PeerState::Running if doing.is_empty() && !self.paused && self.peer.identity.kind.dialect().is_some() => {
                 format!("{state}, idle")
             }
@@ -114,7 +115,8 @@ impl Snapshot {
         self.description_with_places(|_| None)
     }
 
-    /// Describes the peer. For the function name of each listed call, `place_of` returns where the call is waiting.
+    /// Describes the peer. `place_of` takes the function name of a call in flight, and returns where that call is
+    /// waiting.
     pub(crate) fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));

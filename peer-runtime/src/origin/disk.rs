@@ -20,8 +20,8 @@ const HELD: Duration = Duration::from_secs(30);
 /// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the disk hold, delay or
 /// fail syncs, or make it appear full. Needs the feature `faults`. OTP has no such type.
 ///
-/// A sync is a call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect writes to
-/// a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one.
+/// A sync is a system call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect
+/// writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one.
 ///
 /// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
@@ -44,16 +44,17 @@ const HELD: Duration = Duration::from_secs(30);
 pub struct Disk(pub(super) Peer);
 
 impl Disk {
-    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The hold also ends when the
-    /// process exits, and in that case the held syncs have no effect.
+    /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault also ends when the
+    /// process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
         self.inject("hold_syncs", SyncFault::Hold).await
     }
 
-    /// Waits until a sync is being held. Returns the path of the file being synced, relative to the peer's directory.
+    /// Waits until `hold_syncs` is blocking a sync. Returns the path of the file being synced, relative to the peer's
+    /// directory.
     ///
     /// # Errors
-    /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if the hold ends during the
+    /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that fault ends during the
     /// wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
         let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;

@@ -19,7 +19,7 @@ use crate::api::verdict::{Cause, Ending};
 use crate::diag::state::PeerState;
 
 /// Publishes the exit of a process. `at` is the time at which the process began to exit. `is_reported` is true if the
-/// result of the peer's start already reports the exit.
+/// caller that started the peer already learns of the exit, as a failed start.
 pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Ending, at: Instant, is_reported: bool) {
     let ending = peer.life.ending.get_or_init(|| ending);
     let (reason, cause, options) = (ending.reason(), ending.cause(), &peer.identity.options);
@@ -40,8 +40,8 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
     peer.history.add(ActivityKind::End, reason.to_string().into(), at);
     peer.life.publish(PeerState::Down(reason.clone()), !is_stopped && options.peer_down == Some(PeerDown::Continue));
     peer.console.printed.notify_waiters();
-    // Report the crash before failing the calls in flight, so that the test fails because of the linked peer's crash
-    // and not because of a failed call.
+    // Report the crash before failing the calls in flight. The test then fails with the linked peer's crash as the
+    // cause, and not with a failed call.
     let is_unasked = matches!(cause, Cause::Crash | Cause::Finished);
     if is_unasked && has_started && launch_spec.linked && options.peer_down == Some(PeerDown::Crash) {
         let explanation = explanation_suffix(peer.explanation(reason).map(|it| it.text).as_deref());

@@ -23,12 +23,12 @@ pub(super) struct ErlangPeer {
     pub(super) node: OnceLock<String>,
     /// The applications that the node's release starts during boot.
     pub(super) booted: Vec<Atom>,
-    /// Whether `None` is sent as `nil`.
+    /// Whether Rust's `None` is encoded as the atom `nil`.
     pub(super) is_none_nil: bool,
     /// Why the node could not start.
     pub(super) problem: OnceLock<String>,
-    /// The origin's Erlang process that controls the node over distribution. It is stored here until the connection is
-    /// attached.
+    /// The Erlang process in the origin that controls the node through Erlang distribution. It is stored here until the
+    /// connection is attached.
     pub(super) control: Mutex<Option<(Member, Process)>>,
     /// The path to which the node writes its crash dump.
     pub(super) dump: Option<PathBuf>,
@@ -39,8 +39,8 @@ impl ErlangPeer {
         self.control.lock().take()
     }
 
-    /// Changes the boot specification of a Rust node to connect by distribution, if distribution is its control
-    /// connection.
+    /// If a Rust node's control connection is Erlang distribution, adds the connection details to its boot
+    /// specification.
     pub(super) fn complete(&self, spec: BootSpec) -> BootSpec {
         let Some((member, process)) = &*self.control.lock() else { return spec };
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
@@ -76,8 +76,8 @@ impl ErlangPeer {
         }
     }
 
-    /// Returns the target `{Name, Node}` for a registered process in the node. Unlike a send to a bare name, a send to
-    /// this pair never fails in the node.
+    /// Returns the target `{Name, Node}` for a registered process in the node. Erlang raises an error when sending to a
+    /// bare name that is not registered, but never when sending to this tuple.
     fn process(&self, name: &str) -> Target {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
         Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))

@@ -17,9 +17,11 @@ const SILENCE: Duration = Duration::from_secs(1);
 
 const BLOCK: usize = 1 << 20;
 
-/// Completes if the peer has not sent a hello after a while and the executable of `exec` does not contain this crate.
-/// Never completes for a script or for a prefix such as `ssh`, which may start a node without containing the crate
-/// themselves.
+/// Completes if the peer cannot become a node: it has not sent its hello message after `SILENCE`, and the executable in
+/// the option `exec` does not contain this crate.
+///
+/// Never completes for a script or for a command prefix such as `ssh`. These can start a node even though they do not
+/// contain this crate.
 pub(super) async fn is_no_node(peer: &Incarnation) {
     let Some(exec) = peer.identity.options.exec.as_ref().filter(|exec| exec.args.is_empty()) else {
         return pending().await;

@@ -25,7 +25,8 @@ pub(crate) struct Footprint {
     /// A lower bound for the modification time of any file that the peer wrote.
     pub(crate) since: SystemTime,
     pub(crate) program: PathBuf,
-    /// Whether the peer's program was built together with this executable, and therefore from the workspace's sources.
+    /// Whether the peer's executable comes from this workspace. That is assumed if it was built together with the
+    /// origin's executable.
     pub(crate) is_of_workspace: bool,
     /// Whether the peer may share its standard descriptors with the origin.
     pub(crate) shares_output: bool,

@@ -39,8 +39,8 @@ impl Incarnation {
         self.owner.event(&self.identity.name, event);
     }
 
-    /// Records that a public function has returned information about the peer to its caller. An error is recorded only
-    /// if the peer is down and the error reaches the test.
+    /// Records that a public function has told its caller something about the peer. `Observation::Error` is recorded
+    /// only if the peer is down and the error reaches the test.
     pub(super) fn observe(&self, observation: Observation) {
         if observation != Observation::Error || self.life.is_down() && self.owner.errors_reach_test() {
             self.life.observations.add(observation);
@@ -54,8 +54,8 @@ impl Incarnation {
         })
     }
 
-    /// Kills the process on behalf of `operation`, and waits until the process is gone. Returns `false` if the process
-    /// exited for another reason first.
+    /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
+    /// if the process exited for another reason first.
     pub(super) async fn kill(&self, operation: &str) -> bool {
         let was_running = !self.process.has_ended();
         if was_running {

@@ -11,9 +11,10 @@ pub(crate) enum PeerKind {
     Server,
     /// An Erlang or Elixir node.
     Erlang,
-    /// A program with the option `ready`.
+    /// A peer that is not a node, and has the option `ready`.
     Program,
-    /// A program without the option `ready`, such as a command-line tool. Its exit status is treated as its result.
+    /// A peer that is not a node and lacks the option `ready`, such as a command-line tool. Its exit status is treated
+    /// as its result.
     Tool,
 }
 
@@ -28,7 +29,8 @@ impl PeerKind {
         }
     }
 
-    /// Returns the protocol that this kind of peer speaks on its control connection, or `None` for a program.
+    /// Returns the protocol that this kind of peer speaks on its control connection, or `None` if the peer is not a
+    /// node.
     pub(crate) fn dialect(self) -> Option<Dialect> {
         match self {
             Self::Node | Self::Server => Some(Dialect::Rust),
@@ -38,7 +40,7 @@ impl PeerKind {
     }
 }
 
-/// The protocol that a node speaks on its control connection. A program has no control connection.
+/// The protocol that a node speaks on its control connection. Other peers have no control connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dialect {
     Rust,

@@ -36,8 +36,8 @@ impl Tail {
         self.bytes.extend(bytes);
     }
 
-    /// Returns the part of the output that explains in one line why the peer went down for `reason`: an abort message,
-    /// the last panic, or the last line of a failed program.
+    /// Finds a one-line explanation in the output of a peer that went down for `reason`. This is an abort message, the
+    /// last panic, or the last line that the process printed before it failed.
     pub(crate) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
         let text = self.text();
         let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.starts_with(NOTE)).collect();
@@ -55,8 +55,8 @@ impl Tail {
         String::from_utf8_lossy(&[a, b].concat()).into_owned()
     }
 
-    /// Returns the last `count` lines. If the node printed a crash message before those lines, the first half of the
-    /// result is taken from the start of that message instead.
+    /// Returns the last `count` lines. If a crash message begins before those lines, returns two halves instead: the
+    /// first lines of the crash message, and the last lines of the output.
     pub(crate) fn lines(&self, count: usize) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();

@@ -18,9 +18,9 @@ const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones.
 ///
-/// A peer that was killed by a signal had no time to stop its children. For such a node, only descendants outside its
-/// process group count as leaks. For such a program, no descendants count, because a program may put each child in a
-/// separate group. A process that survived SIGKILL is always reported.
+/// A peer that was killed by a signal had no time to stop its children, so fewer descendants count as leaks. If the
+/// peer is a node, only descendants outside its process group count. If it is not a node, none count, because it may
+/// have put each child in a separate group. A process that survived SIGKILL is always reported.
 pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     if !peer.process.has_ended() {
         return;

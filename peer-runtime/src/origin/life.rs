@@ -37,7 +37,7 @@ pub(super) struct Status {
     pub(super) state: PeerState,
     /// Whether a stop has been requested. A process accepts only one stop request.
     pub(super) is_stopping: bool,
-    /// Whether the peer is down but, because of `PeerDown::Continue`, one call to `stop` will still succeed.
+    /// Whether one call to `stop` will still succeed although the peer is down. `PeerDown::Continue` allows this.
     pub(super) is_kept: bool,
 }
 
@@ -89,7 +89,8 @@ impl Life {
         let _ = self.orders.send((request, None));
     }
 
-    /// Requests a [`Request::Stop`] or a [`Request::Abandon`]. Fails with the status if there is nothing to stop.
+    /// Sends a [`Request::Stop`] or a [`Request::Abandon`]. If the peer is already stopping or down, returns its status
+    /// as the error. The exception is a peer with `is_kept` set, for which one request succeeds immediately.
     pub(super) fn request_stop(&self, request: Request) -> Result<oneshot::Receiver<()>, Status> {
         let mut status = self.status.lock();
         let (done, wait) = oneshot::channel();
@@ -127,7 +128,7 @@ impl Life {
     }
 }
 
-// For the end of a test's scope, and for its survivors.
+// These methods are used when a test's scope ends, and for the peers that are still running then.
 #[cfg(feature = "test")]
 impl Life {
     /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.

@@ -39,7 +39,8 @@ impl Peer {
             if done.await.is_ok() {
                 return Ok(());
             }
-            // The process exited for another reason first. Wait on the I/O thread, for the same reason as in `kill`.
+            // The process exited for another reason first. Wait on the I/O thread, because the caller may be a
+            // thread-local destructor, in which waiting with tokio panics.
             let error = io_thread::run(async move { went_down(&current, "stop").await });
             Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
         }))
@@ -142,8 +143,8 @@ impl Peer {
     /// receives the signal after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
     ///
     /// An exit caused by this signal does not count as a crash: it fails no test, even with
-    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number
-    /// and, after `Int`, `Quit` or `Term`, for exit status 0.
+    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number.
+    /// After `Int`, `Quit` or `Term`, it also holds for exit status 0.
     ///
     /// # Errors
     /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
@@ -218,7 +219,8 @@ fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     peer.error(ErrorKind::NoProcess(reason), operation, what)
 }
 
-/// Fails with an error for `operation` if the peer is down, or if the peer is being stopped and `may_end` is false.
+/// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if the peer is being
+/// stopped.
 fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
     let status = peer.life.status();
     if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
@@ -245,18 +247,19 @@ pub(super) fn io_thread_ended(operation: &str) -> Error {
 
 async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
     let operation = if pauses { "pause" } else { "resume" };
-    // Run on the I/O thread, which provides the timers, so that the operation also continues if this future is dropped.
+    // Run on the I/O thread. That thread provides the timers, and continues the operation even if this future is
+    // dropped.
     let changed = io_thread::run(async move {
         check_alive(&current, operation, false)?;
-        // Confirm first, so that a pause neither overtakes an earlier signal nor suspends a process that has begun to
-        // crash.
+        // First wait until earlier requests are delivered, and check that the process is not crashing. A pause must not
+        // overtake an earlier signal, or suspend a process that has begun to crash.
         if !current.life.confirm().await {
             return Err(went_down(&current, operation).await);
         }
         let changed = {
             let _turn = current.pause.turn.lock().await;
-            // Check again under the lock. A concurrent stop is then either seen by this check, or undoes the pause
-            // afterwards.
+            // Check again under the lock, because a stop may have begun in the meantime. A stop that begins after this
+            // check undoes the pause itself.
             check_alive(&current, operation, false)?;
             address::check_here(&current, operation)?;
             let signal = async {

@@ -94,8 +94,8 @@ impl LineReader {
         Self { position, splitter, lines: VecDeque::new() }
     }
 
-    /// Reads all lines of consecutive processes. `bounds` holds the spool position at which each process begins, and
-    /// then the end position. Long lines are not split.
+    /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds the spool position at
+    /// which the output of each process begins, followed by the end position. Long lines are not split.
     pub(super) fn all(spool: &Mutex<Spool>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
         let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
         // Check for lost output first, to avoid reading gigabytes only to fail afterwards.

@@ -23,8 +23,8 @@ use crate::diag::state::PeerState;
 /// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
 /// a closure that returns `true` for the line.
 ///
-/// Each line is first matched with its colour codes removed. If the pattern is a string, or a closure that captures
-/// nothing, the raw line is then tried too, so these patterns can search for an escape sequence.
+/// Each line is first matched with its colour codes removed. If the pattern is a string or a closure that captures
+/// nothing, the raw line is tried next. Such a pattern can therefore search for an escape sequence.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -180,8 +180,8 @@ async fn search(
     reader: &Mutex<LineReader>,
     pattern: &mut Option<LinePattern>,
 ) -> Option<Result<Line, Miss>> {
-    // Read the state before the end position, so that no output is missed: once the peer is down, the end position is
-    // final.
+    // Read the state first and the end position second. If the state is `Down`, the end position is then final, and no
+    // output is missed.
     let (state, end) = (peer.life.state(), peer.console.end());
     let is_complete = matches!(state, PeerState::Down(_));
     loop {
@@ -229,8 +229,8 @@ async fn wait(
     };
     let found = match io_thread::within(Deadline::of_user(timeout), look).await {
         Some(found) => found,
-        // The time limit applies to the peer, not to the search. Search all output that arrived in time, however long
-        // that takes.
+        // The time limit is for the peer to print the line, not for the search to find it. So finish searching the
+        // output that has arrived, however long that takes.
         None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(Miss::TimedOut)),
     };
     let operation = |pattern: &Option<LinePattern>| {

@@ -1,5 +1,5 @@
-//! The state of a peer's control connection. A program has no control connection, and uses this state only for its
-//! standard input.
+//! The state of a peer's control connection. A peer that is not a node has no control connection, and uses this state
+//! only for its standard input.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{OnceLock, Weak};
@@ -26,8 +26,8 @@ pub(crate) struct Link {
     pub(super) has_halted: AtomicBool,
     /// Set when the node's console closes, and cleared when the node proves that its TCP connection is still open.
     pub(super) is_in_doubt: AtomicBool,
-    /// The node's process id, if the node is a descendant of the spawned process on this machine. Cleared when the
-    /// connection ends.
+    /// The node's process id, if the node was started through a command prefix and is a local descendant of the prefix
+    /// process. Cleared when the connection ends.
     pub(super) behind_prefix: Mutex<Option<u32>>,
 }
 
@@ -38,7 +38,7 @@ impl Link {
         self.hello.get().map(|hello| hello.home)
     }
 
-    /// Whether the origin waits for the result of a call.
+    /// Whether any caller in the origin is waiting for the result of a remote call to this peer.
     pub(crate) fn is_called(&self) -> bool {
         self.calls.in_flight().iter().any(|call| call.has_caller)
     }

@@ -1,5 +1,5 @@
-//! Determines the host in a peer's full name `name@host` from the options, as far as that is possible before the peer
-//! starts.
+//! Determines from the start options on which host a peer will run. This is the `host` in the full name `name@host`. It
+//! is not always known before the peer starts.
 
 use std::borrow::Cow;
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 pub(super) enum Location {
     /// The host with this name.
     Named(String),
-    /// The host that a launcher connects to. Its name is unknown until the node on that host reports it.
+    /// The host that a launcher, such as `ssh`, connects to. The host's name is unknown until the node reports it.
     Behind {
         /// The name to display: the destination for `ssh`, and otherwise the name of the launcher.
         shown: String,
@@ -28,8 +28,10 @@ pub(super) enum Location {
 }
 
 impl Location {
-    /// Returns the location that the options specify. Returns `None` for this machine, and also for a host chosen by
-    /// `PEER_PLACEMENT`, because that variable must not change which peer names a test can use.
+    /// Returns the location that the options specify, or `None` for this machine.
+    ///
+    /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change which peer names a
+    /// test can use.
     pub(super) fn of(options: &StartOptions) -> Option<Self> {
         options.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
             Some(host) if launch::may_be_placed(host) => None,

@@ -21,7 +21,8 @@ const NAMED: usize = 5;
 /// A record of the files that have been copied into a peer's directory.
 #[derive(Default)]
 pub(super) struct Copied {
-    /// The host connection of the last copy. A new connection has a new directory, which makes this record obsolete.
+    /// The host connection through which the files were last copied. A new connection has a new directory, which makes
+    /// this record obsolete.
     host: Weak<HostConnection>,
     /// The options that the last copy used.
     options: Weak<StartOptions>,
@@ -41,8 +42,8 @@ fn source(file: &CopiedFile) -> Source {
 pub(super) struct Kept {
     /// The note to show on the console.
     pub(super) note: String,
-    /// The first skipped file that the test has changed or added since the last copy. The peer does not get the version
-    /// that the test intended.
+    /// The first file that was not copied although the test has changed or added it since the last copy. The peer
+    /// therefore lacks the version that the test intended.
     pub(super) outdated: Option<PathBuf>,
 }
 

@@ -31,8 +31,8 @@ static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
     Cancel::default()
 });
 
-/// Calls `test`, which runs and reports one test. After a signal, this function never returns, because libtest would
-/// start the next test.
+/// Calls `test`, which runs and reports one test. If a termination signal has arrived, this function then blocks
+/// forever, to keep libtest from starting the next test.
 pub(super) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
     let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
     *count() += 1;

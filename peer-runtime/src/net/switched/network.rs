@@ -34,9 +34,10 @@ const ANSWER: Duration = Duration::from_secs(30);
 /// The latest network of each subnet.
 static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::new());
 
-/// The id of the latest network in each subnet, or 0 if there was none. The id stays set after the network ends, so
-/// that a client that reconnects gets an error instead of sending packets to the machine's real network. A signal
-/// handler may read this array.
+/// The id of the latest network in each subnet, or 0 if there was none. A signal handler may read this array.
+///
+/// The id stays set after the network ends. A client that reconnects then gets an error, instead of sending packets to
+/// the machine's real network.
 static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 
 #[derive(Debug)]
@@ -54,8 +55,8 @@ struct Addresses {
     latest: u8,
 }
 
-/// Runs a function that blocks on the switch in the blocking thread pool, so that it cannot stall an async runtime. The
-/// function finishes even if the future is dropped.
+/// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which would otherwise stall an
+/// async runtime. `run` finishes even if the future is dropped.
 pub(super) async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     io_thread::handle().spawn_blocking(run).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
@@ -132,8 +133,10 @@ impl Network {
         hosts.iter().filter_map(|host| addresses.reserved.get(host)).flatten().cloned().collect()
     }
 
-    /// Returns the namespaces of `host`, for the peer `name` to join. Also creates all other reserved hosts, so that
-    /// connections to them are refused immediately.
+    /// Returns the namespaces of `host`, which the peer `name` will join.
+    ///
+    /// This also creates all other reserved hosts. A connection to a host whose peer has not started yet is then
+    /// refused immediately.
     pub(super) fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);

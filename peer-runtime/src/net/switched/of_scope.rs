@@ -52,8 +52,8 @@ impl ScopeNetwork {
         self.0.lock().clone().transpose()
     }
 
-    /// If the scope has a network, makes test networks reachable from this thread and from the threads and processes
-    /// that it starts.
+    /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts. Does
+    /// nothing if the scope has no network.
     pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
         self.session()?.map_or(Ok(()), |_| install_filter())
     }

@@ -14,8 +14,8 @@ use super::subnet::Subnet;
 /// The argument that makes a process a switch.
 pub(super) const SWITCH: &str = "--peer-switch=1";
 
-/// The first message to a switch. The answer is an `Option<(bool, String)>`: `None` on success, or else whether the
-/// system refused to support a network, and the error text.
+/// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on success. On failure,
+/// the `bool` tells whether the system refused to support a network, and the `String` is the error text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Setup {
     pub(super) id: u32,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use peer_base::util::timeouts;
 use serde::{Deserialize, Serialize};
 
-/// The maximum delay and jitter. For a longer outage, a test should use a cut.
+/// The maximum delay and jitter. For a longer outage, a test should cut the link instead.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
 /// A set of hosts, identified by their host numbers.
@@ -34,8 +34,8 @@ impl Rule {
             && (0..self.sides.len()).any(|side| self.sides[side].contains(&from) && leads_there(side))
     }
 
-    /// Whether this rule needs `host` to send frames of normal size. Otherwise a whole 64 KiB frame would count as a
-    /// single lost packet.
+    /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch many packets into one
+    /// 64 KiB frame, which the rule would treat as a single packet.
     pub(super) fn needs_small_frames(&self, host: u8) -> bool {
         let Effect { loss, duplicate, reorder, rate, .. } = self.effect;
         (loss.or(duplicate).or(reorder).is_some() || rate.is_some()) && self.sides.iter().any(|it| it.contains(&host))

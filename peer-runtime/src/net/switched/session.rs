@@ -109,8 +109,8 @@ impl Session {
         unblocked(run).await
     }
 
-    /// Activates a rule, and returns its number. `show` receives the fault's timeline band, which is labelled `text`
-    /// and covers the peers on `hosts`.
+    /// Activates a rule, and returns its number. `show` receives the band that represents the fault on the report's
+    /// timeline. The band is labelled `text`, and covers the peers on `hosts`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,
@@ -133,8 +133,8 @@ impl Session {
         self.change("heal", move |network, state| state.heal(network, number)).await
     }
 
-    /// Resets the connections that match `rule`. Returns how many were reset, and an already ended band for the
-    /// timeline.
+    /// Resets the connections that match `rule`. Returns how many were reset, and the band that represents the reset on
+    /// the report's timeline. The band has already ended.
     pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
         let reset = move |network: &Network, state: &mut SessionState| {
             let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));

@@ -1,4 +1,4 @@
-//! What the bundle of a failed test takes from a snapshot of a peer.
+//! The parts of a peer's snapshot that go into the bundle of a failed test.
 
 use std::sync::Arc;
 use std::time::Instant;

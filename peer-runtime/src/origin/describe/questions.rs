@@ -1,4 +1,4 @@
-//! The questions that the report of a test asks about a snapshot of a peer.
+//! Queries on a snapshot of a peer, used to write a test's report.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -25,7 +25,7 @@ impl Snapshot {
         places(&self.peer, deadline)
     }
 
-    /// Asks the peer whether its program has caught the most recent panic at this source location. Returns `false` if
+    /// Asks the peer whether its own code has caught the most recent panic at this source location. Returns `false` if
     /// the peer is down.
     pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
         self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
@@ -61,13 +61,14 @@ impl Snapshot {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
     }
 
-    /// Returns the last error that a remote function of the peer returned, provided that the error has content that
-    /// could be recognised in a failure message.
+    /// Returns the last error that a remote function of the peer returned. Returns `None` if the error has no content
+    /// to search for in the test's failure message.
     pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
         self.last_err.as_ref()?.decode()
     }
 
-    /// Whether this peer is named `name`, and the process that it was running at time `at` had crashed by time `until`.
+    /// Whether this peer is named `name` and has crashed. Only the process that the peer was running at time `at`
+    /// counts, and it must have crashed by time `until`.
     pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),
@@ -81,7 +82,7 @@ impl Snapshot {
         self.calls.iter().map(|call| &*call.function)
     }
 
-    /// Returns a remark on how tracing may have changed the peer's behaviour.
+    /// Returns a note for the report on how tracing the process may have changed the peer's behaviour.
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
     }

@@ -17,8 +17,8 @@ use crate::origin::pending_calls::{CallAnswer, QUESTION};
 /// Time limit for the Erlang node to format an exception as text.
 const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
 
-/// Starts the applications of a node that has booted, after which the node counts as started. Returns `false` if an
-/// application fails to start.
+/// Starts the applications of a node that has booted. The node counts as started only after this step. Returns `false`
+/// if an application fails to start.
 pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
     // This cannot fail, because a node starts only once.
     let _ = peer.erlang.node.set(node);
@@ -38,8 +38,8 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
     }
     let node = peer.erlang.node.get().cloned().unwrap_or_default();
     if let Some(member) = peer.identity.options.erlang.as_ref().and_then(|erlang| erlang.cluster.as_ref()) {
-        // Connect to the node, so that a node monitor reports its exit. Connecting fails if the node has already
-        // exited.
+        // Connect the cluster to the node, so that node monitors will report the node's exit. Connecting fails if the
+        // node has already exited.
         member.connect(&node).await;
     }
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
@@ -58,8 +58,8 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     let erlang = peer.identity.options.erlang.as_ref()?;
     // No deadline is needed here, because `wait_boot` limits the whole start.
     let deadline = Deadline::at(None);
-    // OTP reports a successful start even if a permanent application has failed. In that case the application
-    // controller no longer answers this call.
+    // OTP reports a successful start even if a permanent application has failed. Calling `application:info/0` detects
+    // that case, because the application controller then no longer answers.
     let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await {
         CallAnswer::Reply(info) => term::decode(&info).ok(),
         // The application controller has answered, but the answer exceeds a small `frame_limit`.
@@ -128,7 +128,7 @@ pub(super) async fn call_encoded(
     }
     let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
     peer.link.outbox.send(&frame);
-    // The table of pending calls answers every call before removing it, so this fallback is not expected to apply.
+    // The fallback should never be needed, because every pending call is answered before its sender is dropped.
     answer.await.unwrap_or(CallAnswer::TimedOut)
 }
 

@@ -1,5 +1,6 @@
-//! Uses Erlang distribution as the control connection of an Erlang node. A process on the origin's own distribution
-//! node plays the role of OTP's control process.
+//! Uses Erlang distribution, the protocol between Erlang nodes, as the control connection of an Erlang node. The origin
+//! acts as an Erlang node itself. One of its Erlang processes plays the role of the control process in OTP's `peer`
+//! module.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -18,8 +19,8 @@ use tokio::sync::Mutex;
 
 use crate::origin::connection::{ConnectionContext, ConnectionEvent};
 
-/// Returns the origin's own distribution node, which serves peers whose options name no cluster. For each cookie, there
-/// is one such node for short names and one for long names. The default cookie is random.
+/// Returns the Erlang node that the origin itself runs for peers whose options name no cluster. There is one such node
+/// for each combination of cookie and name type (short or long). The default cookie is random.
 pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<distribution::Member, Error> {
     static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> = Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
@@ -28,16 +29,16 @@ pub(super) async fn own_node(cookie: Option<&str>, is_long: bool) -> Result<dist
     }
     let name = format!("{}@{}", name::random_name(None), if is_long { "127.0.0.1" } else { "localhost" });
     let options = cookie.map_or_else(distribution::node, |cookie| distribution::node().cookie(cookie));
-    // Disable the tick timeout. The peers run on this machine, where the kernel reports their exit, so a silent peer is
-    // merely paused.
+    // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this machine, so the kernel
+    // reports when one exits. A peer that stops sending ticks is merely paused.
     let node = options.name(name).ticktime(UNLIMITED).start().await?;
     let member = node.member();
     nodes.push((cookie.map(str::to_owned), is_long, node));
     Ok(member)
 }
 
-/// Forwards the control connection between `socket` and the Erlang node that was given the pid of `process`, until the
-/// socket is closed.
+/// Forwards control messages between `socket` and an Erlang node, until the socket is closed. The node sends its
+/// messages to `process`, whose pid it was given at startup.
 pub(super) fn carry(
     member: distribution::Member,
     mut process: Process,
@@ -88,8 +89,8 @@ struct Control {
 }
 
 impl Control {
-    /// Reports a node that has missed its ticks, so that the node is killed. Otherwise it would exit with status 0, as
-    /// if it had finished normally.
+    /// Reports a node that has missed its ticks (Erlang's heartbeats), which makes the origin kill the node. Otherwise
+    /// the node would exit with status 0, as if it had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
         if let NodeChange { event: NodeEvent::Down { node, reason }, was_silent: true } = change
             && self.node == Some(node)

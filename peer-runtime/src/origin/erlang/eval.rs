@@ -71,8 +71,8 @@ impl<R> Eval<R> {
     /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.
     async fn run(&self) -> Result<Term, Error> {
         if self.peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
-            // `eval_string` returns the value together with all variable bindings. Nest two calls, so that the only
-            // binding sent back is `code`.
+            // `eval_string` returns the value together with all variable bindings. Run the user's code in a nested
+            // `eval_string` and keep only its value, so that its variables are not sent back.
             let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
             return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
         }

@@ -35,7 +35,7 @@ pub(in crate::origin) fn verify(name: &str, options: &StartOptions) -> Result<()
     Ok(())
 }
 
-/// Finds the cluster of a node, and completes the command line of an Erlang node.
+/// Determines which cluster the node joins. For an Erlang node, also completes the command line in `request`.
 pub(in crate::origin) async fn prepare(
     launch_spec: &LaunchSpec,
     listener: Option<&Listener>,

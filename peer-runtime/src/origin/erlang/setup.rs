@@ -20,7 +20,7 @@ pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {
     options.longnames.or_else(|| Some(options.host.as_ref()?.contains('.')))
 }
 
-/// Names a node on another machine, as OTP's `peer` does.
+/// Builds the name of a node that runs on another machine, in the same way as OTP's `peer` module.
 pub(super) fn name_elsewhere(name: &str, options: &StartOptions) -> Name {
     Name {
         text: options.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
@@ -98,7 +98,7 @@ impl Setup<'_> {
         Ok(script_flags)
     }
 
-    /// Makes the node a part of the cluster of `member`.
+    /// Configures the node to join the cluster that `member` belongs to.
     pub(super) async fn join(&mut self, member: &Member) -> Result<(), String> {
         self.check_cluster(member)?;
         let of_cluster = member.name().split_once('@').map_or("localhost", |(_, host)| host);
@@ -179,7 +179,7 @@ fn write_private(path: &Path, content: &[u8]) -> Result<(), String> {
     let write = || {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            // After a restart, the file already existed and has now been removed.
+            // Either there was no file, or the file from before a restart has now been removed.
             _ => {}
         }
         std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(content)

@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::calls::call;
 use crate::origin::incarnation::Incarnation;
 
-/// Erlang code that lists the processes of all other calls, oldest first. It recognises such a process by having the
-/// same monitoring process as this call or, over distribution, the same group leader.
+/// Erlang code that lists the processes that run all other calls, oldest first. The code itself runs as a call, so it
+/// looks for processes like its own. Such a process is monitored by the same process. If the control connection is
+/// Erlang distribution, it has the same group leader instead.
 const CALLS: &str = "
     Kind = fun(P) ->
         case process_info(P, [initial_call, group_leader, monitored_by]) of

@@ -100,8 +100,8 @@ impl Forwarder {
         }
     }
 
-    /// Returns the combined effect on a frame of the matching rules that `chosen` accepts, and increments the hit count
-    /// of each such rule.
+    /// Finds the rules that match a frame and whose effect `chosen` accepts. Increments their hit counts, and returns
+    /// their combined effect.
     fn effect(&mut self, (from, to): Pair, headers: &Headers, chosen: fn(&Effect) -> bool) -> (Effect, Queues) {
         let (mut effect, mut queues) = (Effect::default(), Queues::default());
         for (number, (rule, hits)) in &mut self.rules {

@@ -11,13 +11,14 @@ use crate::net::switched::rule::Effect;
 
 /// How long a reordered frame is held, so that later ones overtake it.
 const REORDERED: Duration = Duration::from_millis(10);
-/// A rate-limited link drops a frame if the frame would queue for longer than this and more than [`BUFFER_BYTES`] are
-/// queued ahead of it.
+/// A rate-limited link drops a frame if two conditions hold: the frame would wait for longer than this time, and more
+/// than [`BUFFER_BYTES`] are queued ahead of it.
 const BUFFER_TIME: Duration = Duration::from_millis(200);
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Identifies the queues that a frame waits in, by the numbers of the rules that set its rate, delay and jitter. Frames
-/// that match other rules, such as a rule for another port, use separate queues and do not wait behind it.
+/// The queues that a frame waits in: one each for rate, delay and jitter. A queue is identified by the number of the
+/// rule that sets that property. Frames under different rules, such as rules for different ports, therefore do not
+/// delay each other.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Queues {
     rate: u64,
@@ -26,7 +27,8 @@ pub(super) struct Queues {
 }
 
 impl Queues {
-    /// Adds the newer rule `number`, which takes over each property that it sets.
+    /// Applies the effect of a newer rule. For each property that `newer` sets, the frame moves to the queue of the
+    /// rule `number`.
     pub(super) fn and(self, number: u64, newer: &Effect) -> Self {
         Self {
             rate: newer.rate.map_or(self.rate, |_| number),

@@ -19,10 +19,10 @@ use crate::os::{self, network::Fabric};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
-/// A number of frames that exceeds what one host can have queued, so reading this many drains the queue.
+/// How many frames to read in order to drain a host's queue. No host can have this many frames queued.
 const BACKLOG: usize = 16_384;
-/// The maximum time-out for one wait for a delayed frame. Waits are kept short because the kernel may extend each by
-/// 0.1 %.
+/// The longest single wait for a delayed frame. The kernel may extend a wait by 0.1 %, so long waits would be
+/// imprecise.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 
 /// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.
@@ -120,8 +120,8 @@ impl Switch {
         }
     }
 
-    /// Processes all frames that were sent so far, so that they are handled under the rules that were active when they
-    /// were sent.
+    /// Processes all frames that the hosts have sent so far. Call this before changing the rules, so that the change
+    /// does not affect earlier frames.
     fn catch_up(&mut self) {
         self.forwarder.hosts.clone().into_iter().for_each(|host| self.read(host, BACKLOG));
     }
