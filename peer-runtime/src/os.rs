@@ -1,4 +1,5 @@
-//! The operating-system boundary of this crate: its only unsafe code, and its only code that uses more than POSIX.
+//! The operating-system layer of this crate. All unsafe code, and all code that needs more than POSIX, is in this
+//! module.
 //!
 //! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]

@@ -31,7 +31,8 @@ use crate::diag::state::PeerState;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
 ///
-/// OTP's functions take the peer as their first argument; here they are methods.
+/// The methods of this type correspond to the functions of OTP's `peer` module, which take the peer as their first
+/// argument.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -68,7 +69,7 @@ impl Peer {
         self.call_as(std::any::type_name::<F>(), function, args)
     }
 
-    /// Like [`call`](Self::call), but reports display the call under the name `shown`.
+    /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
     pub(crate) fn call_as<F, A, M>(&self, shown: impl Into<Arc<str>>, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
@@ -83,7 +84,8 @@ impl Peer {
     /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
     /// The parameters mirror OTP's `call/4,5`.
     ///
-    /// The type of the result must be known: write `let () = ...` for a function that returns nothing.
+    /// The compiler must be able to infer the result type `R`. For a function that returns nothing, write `let () =
+    /// ...`.
     ///
     /// # Errors
     /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
@@ -196,8 +198,8 @@ impl Peer {
     /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the scope's barriers.
     /// Use this method in tests that share the nodes of a group, and in nodes that have peers of their own.
     ///
-    /// By default the origin does not take part in the barriers of a group, because several tests may share the group's
-    /// nodes. The origin does take part if all participants use [`Barrier::parties`].
+    /// By default, the barriers of a test group wait only for the group's nodes and not for the origin, because several
+    /// tests may share those nodes. The origin does take part if all participants use [`Barrier::parties`].
     pub fn barrier(&self, name: &str) -> Barrier {
         Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
@@ -215,9 +217,9 @@ impl Peer {
         state
     }
 
-    /// Returns the full name of the node, `name@host`. With a prefix such as `ssh`, the host is `nohost` until the node
-    /// has started. An Erlang node may have a different host name in its cluster; call `erlang:node/0` in the node to
-    /// get that name.
+    /// Returns the full name of the node, `name@host`. If a wrapper command such as `ssh` starts the node, the host is
+    /// `nohost` until the node has started. An Erlang node may have a different host name in its cluster; call
+    /// `erlang:node/0` in the node to get that name.
     pub fn node(&self) -> String {
         self.current().identity.node()
     }
@@ -227,8 +229,8 @@ impl Peer {
     /// set.
     ///
     /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different address, set the
-    /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable for a node that is started
-    /// through an `exec` prefix, because the origin does not know the host of such a node.
+    /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable if the option `exec` starts the
+    /// node through a wrapper command such as `ssh`, because the origin does not know the host of such a node.
     pub fn ip(&self) -> IpAddr {
         address::ip(&self.current())
     }
@@ -307,8 +309,8 @@ impl Peer {
     /// container. [`signal`](Self::signal) still works for such a node if it was started with the option
     /// [`on`](StartOptions::on).
     ///
-    /// If the node is started through a command prefix, this is the id of the prefix process until the node has
-    /// reported its own id.
+    /// If a wrapper command starts the node, this is the id of the wrapper's process until the node has reported its
+    /// own id.
     pub fn os_pid(&self) -> Option<u32> {
         address::local_pid(&self.current())
     }
@@ -436,11 +438,11 @@ impl Peer {
     }
 
     /// Returns the exit status of the process, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns
-    /// `None` until the peer is down. With a prefix that keeps running, such as `ssh`, this is the exit status of the
-    /// prefix process.
+    /// `None` until the peer is down. If the peer was started through a wrapper command that keeps running, such as
+    /// `ssh`, this is the exit status of the wrapper.
     ///
-    /// A test that reads the exit status is assumed to expect it, so a crash or a failed stop no longer fails that
-    /// test.
+    /// Reading the exit status tells this library that the test expects the exit. A crash or a failed stop of this peer
+    /// then no longer fails the test.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -473,8 +475,8 @@ impl Peer {
         vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
     }
 
-    /// Returns the peer's label and its name within its scope. The name includes the host if another peer has the same
-    /// name.
+    /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host
+    /// if another peer has the same name.
     pub(crate) fn id(&self) -> &NodeId {
         &self.handle.launch_spec().id
     }

@@ -15,7 +15,8 @@ use tokio::sync::{Notify, oneshot};
 
 use super::returned_error::ReceivedError;
 
-/// Minimum interval between the starts of two calls that are recorded for the timeline of a failed test.
+/// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
+/// after the previous recorded call.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);
 
 /// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
@@ -31,8 +32,8 @@ pub(super) enum CallAnswer {
     Down(Reason),
 }
 
-/// The calls in flight, each from its first poll until its reply or the node's exit. This includes calls whose caller
-/// has stopped waiting.
+/// The calls in flight. A call is in flight from the first poll of its future until the node replies or exits, even if
+/// the caller has stopped waiting.
 #[derive(Default)]
 pub(super) struct PendingCalls {
     next: AtomicU64,
@@ -134,9 +135,10 @@ impl PendingCalls {
         drop(caller);
     }
 
-    /// Completes the call `seq`, and discards the answer if it is too late. Returns the function name and start time to
-    /// record in the history. Returns `None` if another recorded call began just before this one, because recording
-    /// many short calls would slow them down.
+    /// Completes the call `seq`. The answer is discarded if the caller has stopped waiting.
+    ///
+    /// Returns the function name and the start time, for the peer's history. Returns `None` if the previous recorded
+    /// call began just before this call, because recording every short call would slow the calls down.
     pub(super) fn answer(&self, seq: u64, answer: CallAnswer) -> Option<(Arc<str>, Instant)> {
         let (pending, is_kept) = {
             let mut table = self.table.lock();

@@ -17,8 +17,8 @@ const CLOSED: &str = "the process kept running; if the server makes the `exec` s
 const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C library's thread; run \
     with PEER_TRACE=1 to see the source line of the crash";
 
-/// Determines why a peer that is gone has exited, and records the result in its crash site. `is_watched` is true if the
-/// peer would have announced a crash.
+/// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the peer is gone.
+/// `is_watched` is true if the peer has a crash handler that reports crashes to the origin.
 pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
     site.wait().await;
@@ -41,7 +41,8 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
 /// Records where the main thread of a server is stuck after its boot has timed out. Call this before the server is
 /// killed.
 pub(super) async fn find_hang(peer: &Incarnation) {
-    // A process that is not traced either runs none of the user's source code, or cannot be sampled.
+    // Skip a process that is not traced with ptrace. Either it runs none of the user's code, or its stack cannot be
+    // sampled.
     if !peer.process.is_traced() {
         return;
     }

@@ -1,4 +1,5 @@
-//! Finds out when a program, or a server with the option `ready`, is ready.
+//! Detects when a peer has finished starting. This applies to peers that are not nodes, called *programs* here, and to
+//! nodes with the option `ready`.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -47,7 +48,7 @@ pub(super) struct Readiness {
     found: Mutex<Found>,
 }
 
-/// The result of the latest attempt.
+/// The result of the latest readiness check.
 #[derive(Debug, Default)]
 struct Found {
     last: Option<String>,
@@ -91,7 +92,7 @@ impl Readiness {
         self.observe(context, stdout, console, tasks)
     }
 
-    /// Relays the output, and begins to check whether the peer is ready.
+    /// Starts tasks that forward the peer's output to its console and check whether the peer is ready.
     pub(super) fn observe(
         self: &Arc<Self>,
         context: ConnectionContext,
@@ -113,7 +114,7 @@ impl Readiness {
         Ok(())
     }
 
-    /// Relays the console output, and searches it for the text that signals that the program is ready.
+    /// Forwards the peer's output to its console. For `Ready::Line`, also searches the output for the awaited text.
     async fn relay(self: Arc<Self>, context: ConnectionContext, source: Source, reader: Reader) {
         let mut search = match &self.attempts.condition {
             ReadyCondition::Line(text) => Some(Search::new(text)),
@@ -129,8 +130,8 @@ impl Readiness {
             }
         };
         connection::relay_console(Arc::clone(&context.peer), source, reader, context.ending.clone(), seen).await;
-        // Report the closed output only if the origin is not terminating the program, because termination closes the
-        // console too.
+        // The output has ended without the awaited text. Record that for the error message, unless the output ended
+        // because the origin is killing the peer.
         if search.is_some() && !context.peer.process.is_to_end() {
             self.found.lock().last = Some("it has closed its output".to_owned());
         }

@@ -20,7 +20,8 @@ use crate::process::launch;
 /// How many exit events of one peer are buffered for a slow subscriber.
 const EXITS: usize = 8;
 
-/// Builds the launch specification for the first start of a peer. `options` is `given` plus the peer's endpoint.
+/// Builds the launch specification for the first start of a peer. `given` holds the options as the user wrote them.
+/// `options` holds the same options plus the peer's endpoint in the test network.
 pub(super) async fn first(
     mut given: StartOptions,
     mut options: StartOptions,
@@ -56,8 +57,8 @@ pub(super) async fn first(
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
-        // If the origin's working directory is unknown now, a restart uses the working directory at the time of the
-        // restart.
+        // Remember the origin's working directory for restarts. If it cannot be read, a restart uses whichever
+        // directory is current then.
         directory: std::env::current_dir().ok().map(Into::into),
         owner,
         linked,

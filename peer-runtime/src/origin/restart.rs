@@ -61,17 +61,19 @@ impl Peer {
     ///
     /// The peer keeps its name, address, ports, directory and disk. The following options therefore keep their values
     /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
-    /// `disk`, `fillable`, the variable `PEER_IP`, and the host that a prefix such as `ssh` connects to. `ports` can
-    /// add new port names. The program and `ready` also keep their values if omitted, but they can be changed.
+    /// `disk`, `fillable`, the variable `PEER_IP`, and the host that a wrapper command such as `ssh` connects to.
+    /// `ports` can add new port names. The executable and `ready` also keep their values if omitted, but they can be
+    /// changed.
     ///
     /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
     /// files that the peer has deleted.
     ///
     /// # Errors
     /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running with its old options.
-    /// Other errors are the same as for `restart`. If the new process fails to start, the peer is down and has the new
-    /// options. This also applies to the `is_bad_option` error that occurs when another server already satisfies
-    /// `ready`.
+    /// Other errors are the same as for `restart`.
+    ///
+    /// If the new process fails to start, the peer is down and has the new options. One such failure is also reported
+    /// as `is_bad_option`: another server already satisfies the `ready` condition.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -119,7 +121,8 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
         restarted
     });
     restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
-        // A boot error concerns the new process, so it must not count as an observation of the old process's exit.
+        // Mark the failure as seen by the test, but only if a new process exists. The error says nothing about the old
+        // process, so a crash of the old process must still be reported.
         let current = handle.current();
         if !Arc::ptr_eq(&current, &old) {
             current.observe(Observation::Error);
@@ -135,7 +138,8 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
 
 async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(), Error> {
     let handle = &peer.handle;
-    // Mark a start as in progress, so that an ending scope waits for the restart and then stops the new process.
+    // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart and then stops the
+    // new process.
     let starting = handle.launch_spec().owner.starting();
     // Check that the scope is still alive before stopping anything. The check is repeated after each wait, because the
     // scope may end at any time.

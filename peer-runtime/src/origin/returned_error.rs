@@ -26,9 +26,10 @@ pub(super) struct ReceivedError {
 #[derive(Clone)]
 #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test decodes errors"))]
 enum Content {
-    /// The error text with which the node refused the call. The call itself fails in this case.
+    /// The text of an error that the node sent instead of a reply. The caller sees a failed call.
     Refusal(Arc<str>),
-    /// The encoded `Err` value of a call that itself succeeded. `None` if the value is too large to keep.
+    /// The encoded `Err` value that the function returned as an ordinary reply. `None` if the value is too large to
+    /// keep.
     Result(Option<Arc<[u8]>>, ToMessagePack),
 }
 
@@ -42,8 +43,8 @@ impl ReceivedError {
         Self { function: Arc::clone(function), at: Instant::now(), content }
     }
 
-    /// Whether the caller received the error as the function's return value. Such a value does not name the node that
-    /// it came from.
+    /// Whether the caller received the error as the function's return value, rather than as a failed call. A return
+    /// value does not say which node it came from.
     pub(super) fn is_result(&self) -> bool {
         matches!(self.content, Content::Result(..))
     }

@@ -19,7 +19,8 @@ use crate::api::options::Input;
 /// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;
 
-/// Encodes a call to a function in the origin's own build. Returns the sequence number and the frame of the call.
+/// Encodes a call for a node that runs the same build as the origin. `name` is the function's type name. Returns the
+/// sequence number and the frame of the call.
 pub(super) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(u64, Vec<u8>), Error> {
     let function = check_typed(peer, name, "call")?;
     let seq = peer.link.calls.number();
@@ -69,7 +70,7 @@ fn check_names(peer: &Incarnation, function: &Function<'_>, operation: &dyn Fn()
     Ok(())
 }
 
-/// The encoding for functions that are called by their names.
+/// Returns the encoding of arguments and results for calls by module and function name, as in `Peer::apply`.
 pub(super) fn names_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
@@ -107,8 +108,8 @@ pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
     send_frame(peer, &frame, operation)
 }
 
-/// Writes to the peer's standard input. A Rust node receives the bytes in a frame, and a program receives them
-/// directly.
+/// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer that is not a node
+/// receives the raw bytes.
 pub(super) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
     let operation = || "input".to_owned();
     check_fed(peer)?;

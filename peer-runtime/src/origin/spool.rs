@@ -1,7 +1,8 @@
-//! All output of a peer, across its restarts: the newest part in memory, and the rest in a file.
+//! The spool, which stores all output of a peer across its restarts. The newest output is in memory, and the rest is in
+//! a file.
 //!
-//! The spool is a sequence of records. Each record consists of a header and the bytes of one read. A *position* is a
-//! byte offset into this sequence.
+//! The spool is a sequence of records. Each record consists of a header and the bytes of one read from the peer's
+//! output. A *position* is a byte offset into this sequence.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -29,9 +30,9 @@ const SEGMENT: usize = 1 << 20;
 const SPARED: u64 = 64 << 20;
 /// Maximum number of output bytes in one record.
 const LONGEST: usize = 16 << 10;
-/// Size of a record header, which holds the source, the time in nanoseconds, and the length.
+/// Size of a record header. The header holds the output stream, the time in nanoseconds, and the length.
 const HEADER: usize = 1 + 8 + 2;
-/// Maximum number of bytes that one read returns. This is enough for the longest record.
+/// Maximum number of bytes that `Spool::read` returns at once. This is enough for the longest record.
 const BATCH: usize = 64 << 10;
 
 /// Why a part of the output is missing.
@@ -50,7 +51,7 @@ struct Segment {
     records: Vec<u8>,
     /// Number of output bytes in the records, excluding their headers.
     printed: u64,
-    /// For each source, whether the segment begins in the middle of a line.
+    /// For each of the two output streams, whether the segment begins in the middle of a line.
     is_within_line: [bool; 2],
 }
 
@@ -65,7 +66,7 @@ pub(super) struct Spool {
     in_memory: u64,
     /// The two in-memory segments, oldest first.
     segments: [Segment; 2],
-    /// Whether the last line of each source is incomplete.
+    /// For each of the two output streams, whether its last line is incomplete.
     is_within_line: [bool; 2],
     /// Why output was lost. Once this is set, nothing more is written to the file.
     loss: Option<Loss>,
@@ -160,8 +161,8 @@ impl Spool {
         self.loss.clone().filter(|_| is_hit).map_or(Ok(()), Err)
     }
 
-    /// Returns the position of the oldest record after all lost output. Also returns, for each source, whether that
-    /// position is in the middle of a line.
+    /// Returns the position at which reading can continue after lost output. Also returns, for each output stream,
+    /// whether that position is in the middle of a line.
     pub(super) fn after_loss(&self) -> (u64, [bool; 2]) {
         (self.in_memory, self.segments[0].is_within_line)
     }
@@ -192,8 +193,8 @@ impl Spool {
     }
 }
 
-/// Creates an unlinked file next to the test directories. The file exists only while its descriptor is open, so it
-/// works for a peer that outlives its test's directory, and a killed origin leaves no file behind.
+/// Creates the spool file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
+/// peer outlives its test's directory. It also disappears if the origin is killed.
 fn create() -> io::Result<File> {
     loop {
         let path = resources::base().join(name::random_name("peer-output"));

@@ -1,9 +1,10 @@
 //! A state machine without I/O for the lifecycle of one peer process, from its spawn to its exit.
 //!
-//! The control task feeds [`Event`]s to the machine and performs the [`Action`]s that the machine returns. Every
-//! request waits in a queue until an examination has shown that the process is not already exiting. Only then is the
-//! request recorded and delivered. As a result, the [`Ending`] contains only requests that were made before the process
-//! began to exit.
+//! The peer's control task feeds [`Event`]s to the machine and performs the [`Action`]s that the machine returns.
+//!
+//! A request, such as a stop or a kill, first waits in a queue. The machine records and delivers it only after a check
+//! has shown that the process is not already exiting. As a result, the [`Ending`] contains only requests that were made
+//! before the process began to exit, and a late request cannot hide a crash.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,12 +23,12 @@ const FIRST_CHECK: Duration = Duration::from_millis(500);
 /// Parameters of the state machine, derived from the peer's options and host.
 #[derive(Clone, Debug)]
 pub(super) struct Rules {
-    /// Number of reports needed to complete the boot. One says that the node has started, and one that `ready` holds; a
-    /// peer needs either or both.
+    /// Number of `Booted` events needed to complete the boot. One event comes when a node has started, and one when the
+    /// `ready` condition holds. A peer needs either or both.
     pub(super) boot_reports: u8,
     /// How long a stop may take.
     pub(super) grace: Duration,
-    /// Whether a stop that the test requests must result in a successful exit within `grace`.
+    /// Whether a stop requested by the test counts as failed unless the process exits successfully within `grace`.
     pub(super) is_graceful: bool,
     /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
     pub(super) exit_after_link: Duration,
@@ -47,7 +48,8 @@ pub(super) enum Request {
     Abandon(Reason),
     Kill,
     Signal(Signal),
-    /// Only send an answer, as soon as all earlier requests are delivered and the process is known not to be exiting.
+    /// Leave the process alone, and only answer the requester. The answer confirms that all earlier requests have been
+    /// delivered and that the process is not exiting.
     Confirm,
     /// Kill the process because a normal stop has failed.
     Escalate(Escalation),
@@ -81,9 +83,9 @@ pub(super) enum Action {
     /// Answer the oldest [`Request::Confirm`].
     Confirm,
     Signal(Signal),
-    /// Ask the process to stop. This action replaces the current wait.
+    /// Ask the process to stop. This cancels any running `Wait` timer.
     AskToStop(Reason),
-    /// Wait for the given duration. This action replaces the current wait.
+    /// Start a timer for the given duration. This cancels any running `Wait` timer.
     Wait(Duration),
     Kill,
     CloseLink,
@@ -104,8 +106,8 @@ pub(super) enum Action {
 enum Phase {
     /// Booting or running.
     Up,
-    /// The process has been asked to stop. This phase and the next two each consist of up to two waits, and
-    /// `is_first_wait` tells which wait is running.
+    /// The process has been asked to stop. In this phase and the next two, the machine waits for the exit up to twice.
+    /// `is_first_wait` is true during the first wait.
     Stopping {
         is_first_wait: bool,
     },
@@ -125,7 +127,8 @@ enum Phase {
 pub(super) struct StateMachine {
     rules: Rules,
     phase: Phase,
-    /// The requests that have not been delivered yet. The process is being examined for the first request in the queue.
+    /// The requests that have not been delivered yet. While the queue is not empty, an `Action::Examine` is in progress
+    /// for its first request.
     queue: VecDeque<Request>,
     delivered: Requests,
 }
@@ -176,7 +179,7 @@ impl StateMachine {
 
     fn examine_next(&self) -> Option<Action> {
         Some(Action::Examine(match self.queue.front()? {
-            // A healthy server keeps running after these signals, so use the gentle check.
+            // A healthy server keeps running after these signals, so use the check that disturbs it least.
             Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => Look::Gentle,
             _ => Look::Thorough,
         }))
@@ -186,7 +189,8 @@ impl StateMachine {
         let signal = match condition {
             Condition::Ending => None,
             Condition::InCrashHandler(signal) => Some(signal),
-            // A suspect process that has not exited by now is treated as healthy.
+            // `Suspect` means that the process showed signs of a crash. It has not exited during the check, so treat it
+            // as healthy.
             Condition::Healthy | Condition::Suspect => {
                 let mut actions = self.queue.pop_front().map(|request| self.deliver(request)).unwrap_or_default();
                 actions.extend(self.examine_next().filter(|_| !matches!(self.phase, Phase::Killing { .. })));
@@ -255,8 +259,9 @@ impl StateMachine {
                 vec![Action::Wait(KILLED)]
             }
             Phase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
-            // Close the connection only after the first wait. If it closed earlier, a program might see the end of its
-            // input and exit before the kill. A process that cannot be killed still notices the closed connection.
+            // Close the control connection only now that SIGKILL has had time to act. Closing it earlier could make the
+            // peer see the end of its input and exit by itself. Closing it now still reaches a process that cannot be
+            // killed.
             Phase::Killing { is_first_wait: first @ true, .. } => {
                 *first = false;
                 vec![Action::CloseLink, Action::Wait(KILLED - FIRST_CHECK)]
@@ -269,7 +274,7 @@ impl StateMachine {
     }
 
     fn exited(&mut self, exit: Reason) -> Vec<Action> {
-        // A queued stop counts as successful if the process exited with status 0 before the stop was delivered.
+        // The process exited with status 0 while a stop request was still in the queue. Count that stop as successful.
         if let (Reason::Exited(0), Some(Request::Stop(why))) = (&exit, self.queue.front()) {
             self.record_stop(why.clone(), false);
         }

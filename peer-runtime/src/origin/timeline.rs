@@ -20,7 +20,8 @@ pub(super) struct History {
     newest: Mutex<VecDeque<Activity>>,
     /// The lifetimes of the peer's earlier processes that crashed.
     crashed: Mutex<Vec<Range<Instant>>>,
-    /// Whether the peer has received a cast, and so may be running a function that no caller waits for.
+    /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may be running a function
+    /// that no caller waits for.
     pub(super) has_cast: AtomicBool,
 }
 

@@ -12,7 +12,7 @@ pub(crate) use elf::Functions;
 #[cfg(target_os = "macos")]
 pub(crate) use macos::Functions;
 
-// The unwinder that the standard library links.
+// The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
     fn _Unwind_Backtrace(visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
     fn _Unwind_GetIP(frame: *mut c_void) -> usize;

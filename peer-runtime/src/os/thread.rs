@@ -2,13 +2,15 @@
 
 /// A mark on a thread. All threads that a marked thread starts afterwards inherit the mark.
 ///
-/// The mark is a timer slack that is 1 ns longer than the main thread's. This does not delay any timer noticeably.
+/// The mark is stored in the thread's timer slack, a Linux attribute that new threads inherit. A marked thread's slack
+/// is 1 ns longer than the main thread's, which does not delay any timer noticeably.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark(std::num::NonZeroU64);
 
 #[cfg(target_os = "linux")]
 impl Mark {
-    /// A mark that the calling thread does not have. `None` if this system has no marks.
+    /// Creates a mark that the calling thread does not have yet. Returns `None` if threads cannot be marked on this
+    /// system.
     pub(crate) fn new() -> Option<Self> {
         // A real-time thread has a timer slack of 0, which cannot be changed, so it cannot be marked.
         let slack = std::num::NonZeroU64::new(rustix::thread::current_timer_slack().ok()?)?;
@@ -17,7 +19,7 @@ impl Mark {
 
     #[cfg(feature = "test")]
     pub(crate) fn set(self) {
-        // The kernel accepts every value.
+        // This call cannot fail, because the kernel accepts every slack value.
         let _ = rustix::thread::set_current_timer_slack(Some(self.0));
     }
 

@@ -1,4 +1,4 @@
-//! Trees of processes: finds the descendants of a process, and ends them even if they try to escape.
+//! Finds the descendants of a process and kills them, even if they keep forking.
 
 mod kill;
 mod member;

@@ -59,7 +59,7 @@ pub(crate) async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Resu
     spawn_as(request, name, Role::Local).await
 }
 
-/// Spawns a process for an origin on another host.
+/// Spawns a process on this machine on behalf of a remote origin. Only a relay calls this.
 #[cfg(hosts)]
 pub(crate) async fn spawn_relayed(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Relayed).await

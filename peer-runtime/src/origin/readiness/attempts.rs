@@ -1,4 +1,5 @@
-//! Polls a `ready` condition that no event reports. The first attempt runs before the program is spawned.
+//! Polls the `ready` conditions that cannot be awaited as an event, such as an open port. The condition is also checked
+//! once before the peer is spawned, to detect a leftover server.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
@@ -22,11 +23,12 @@ use crate::process::client::SpawnRequest;
 use crate::process::host::{self, HostConnection};
 use crate::process::launch;
 
-/// Time limit for one run of a probe, one HTTP request, or the first call of a closure.
+/// Time limit for one run of a `Ready::Probe` command, for one HTTP request, and for the first call of a `Ready::Check`
+/// closure.
 const ATTEMPT: Duration = Duration::from_secs(5);
 /// Pause between two attempts that put little load on the program.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
-/// Pause between two attempts that start a process, or that may appear in the program's log.
+/// Pause between two readiness checks, if each check starts a process or may add a line to the peer's log.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -191,9 +193,9 @@ impl Attempts {
         }
     }
 
-    /// Records a hint if the server listens on the port of `at`, but on another address. That address is either `::1`,
-    /// which a server that binds `localhost` often uses, or the peer's own loopback address, which nothing else in its
-    /// network can reach.
+    /// Records a hint for the user if the server listens on the right port but on the wrong address. Two cases are
+    /// detected. A server that binds `localhost` often listens on `::1`. A peer in a test network may listen on its own
+    /// loopback address, which the rest of the network cannot reach.
     async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
         let (from, port) = (self.options.endpoint(), at.port());
         let (other, advice) = match from {
@@ -269,7 +271,7 @@ fn accepted(connected: Result<(), impl fmt::Display>) -> Look {
     connected.map_or_else(|error| Look::NotYet(format!("the last attempt to connect: {error}")), |()| Look::Ready)
 }
 
-/// Describes the condition that the start is waiting for.
+/// Describes the `ready` condition, for error messages about the peer's start.
 impl fmt::Display for Attempts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.condition {

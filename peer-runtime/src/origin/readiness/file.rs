@@ -56,7 +56,8 @@ impl Earlier {
         Some(Self { stamp: Stamp::of(&found), writers, _socket: socket })
     }
 
-    /// Returns a reason to doubt that the new program produced the file at `path`, whose current metadata is `found`.
+    /// Checks whether the file at `path` may come from an earlier process instead of the new peer. If so, returns the
+    /// reason. `found` is the file's current metadata.
     pub(super) fn doubt(&self, path: &Path, found: &Metadata) -> Option<String> {
         let stamp = Stamp::of(found);
         if stamp == self.stamp {

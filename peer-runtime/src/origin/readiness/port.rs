@@ -22,8 +22,8 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<Tc
             if let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr())
                 && local == remote
             {
-                // A linger time of zero frees the port immediately. If setting it fails, the program will find its port
-                // in use.
+                // A linger time of zero frees the port as soon as the socket is closed. If this call fails, the peer
+                // will find its port in use.
                 let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
                 return Err("nothing listens there".to_owned());
             }

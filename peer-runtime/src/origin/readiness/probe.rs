@@ -61,8 +61,8 @@ pub(super) async fn run(
     // kernel.
     let status = io_thread::within(Deadline::after(KILLED), process.ended()).await;
     if status.is_some() {
-        // The probe's descendants are terminated with the probe. Keep reading their output, because a host does not
-        // report their exit until that output has been read.
+        // Wait until the probe's descendants have been killed too. Keep reading their output meanwhile, because a
+        // remote host reports their exit only after all output has been read.
         let drained = async {
             while is_open {
                 match read(reader.as_ref(), &mut buffer).await {

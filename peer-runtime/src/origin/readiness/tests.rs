@@ -38,7 +38,7 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
                 found => return done.send(found.map(drop)).unwrap(),
             }
         }
-        // No attempt was given the target port as its source port.
+        // The kernel never chose the target port as the source port, so no self-connection happened.
         done.send(Err(String::new())).unwrap();
     });
     assert!(found.recv_timeout(Duration::from_secs(120)).unwrap().is_err());

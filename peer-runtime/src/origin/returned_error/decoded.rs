@@ -25,8 +25,8 @@ pub(crate) struct ReturnedError {
 }
 
 impl ReturnedError {
-    /// Whether the failure message `failure` contains this error. A match is not unique, because several nodes may have
-    /// returned an equal error.
+    /// Whether the test's failure message `failure` contains this error. A match does not prove that this node caused
+    /// the failure, because several nodes may have returned an equal error.
     pub(crate) fn is_in(&self, failure: &str) -> bool {
         self.value.is_in(failure)
     }

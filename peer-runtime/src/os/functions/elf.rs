@@ -28,8 +28,8 @@ impl Functions {
     pub(crate) fn named(part: &'static str) -> Option<Self> {
         let file = File::open("/proc/self/exe").ok()?;
         let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
-        // SAFETY: a new read-only mapping of the running executable, which the kernel protects from writes. The result
-        // borrows nothing from it.
+        // SAFETY: this creates a new read-only mapping of the running executable. The kernel forbids writes to that
+        // file, so the bytes cannot change. The result borrows nothing from the mapping.
         unsafe {
             let start = libc::mmap(std::ptr::null_mut(), size, libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0);
             if start == libc::MAP_FAILED {
@@ -60,8 +60,7 @@ fn search(image: &[u8], part: &[u8]) -> Option<Vec<Range<usize>>> {
     }
     let (_, constructors) = sections.section_by_name(NativeEndian, b".init_array")?;
     let bias = (&raw const __init_array_start).addr().wrapping_sub(constructors.sh_addr(NativeEndian) as usize);
-    // Users build this crate without optimization, so a cheap range check must reject most symbols before the slower
-    // `contains`.
+    // Reject most symbols with a cheap range check first. `contains` is slow in the unoptimized builds that users run.
     let (first, last) = (names[0], names[names.len() - 1]);
     let mut found = Vec::new();
     for symbol in table.symbols() {

@@ -1,7 +1,7 @@
 //! Spawns processes for the keeper, which has only one thread.
 //!
-//! This module calls `clone` directly. `Command` with `pre_exec` would fork, which takes 0.2 ms longer, or a sixth of a
-//! node's boot time.
+//! This module calls `clone` directly, for speed. `Command` with `pre_exec` would use `fork`, which takes 0.2 ms
+//! longer. That is a sixth of a node's boot time.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::io;
@@ -14,7 +14,8 @@ use super::namespaces::Joining;
 use super::signals::SignalFd;
 use crate::os::unix::{SpawnPlan, Step};
 
-/// The size of the child's stack until it executes its program. Until then it only makes system calls.
+/// The size of the stack that the child uses before `execve`. A small stack is enough, because the child only makes
+/// system calls.
 const STACK: usize = 64 << 10;
 
 /// The lowest descriptor number after standard input, output and error.
@@ -79,7 +80,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> 
 }
 
 extern "C" fn child(context: *mut c_void) -> c_int {
-    // SAFETY: `spawn` passes a `CloneContext`, and waits until the child has executed or ended.
+    // SAFETY: `spawn` passes a `CloneContext`, and stays suspended until the child has called `execve` or exited.
     let context = unsafe { &mut *context.cast::<CloneContext<'_>>() };
     context.problem = prepare_and_execute(context).err();
     // SAFETY: `_exit` accepts any status, and runs none of the parent's exit handlers.
@@ -115,7 +116,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         let mut limit: libc::rlimit = std::mem::zeroed();
         libc::getrlimit(libc::RLIMIT_LOCKS, &raw mut limit);
         limit.rlim_cur = plan.tag;
-        // If this fails, the process has no tag, and its descendants are found only through their parents.
+        // Store the tag that identifies this peer's descendants. If this fails, they can be found only through their
+        // parent processes.
         libc::setrlimit(libc::RLIMIT_LOCKS, &raw const limit);
         // Lowering the priority needs no permission.
         libc::setpriority(libc::PRIO_PROCESS, 0, plan.nice);

@@ -4,9 +4,11 @@ use std::io;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// A name that no other process of this network namespace holds: an abstract Unix socket.
+/// Exclusive ownership of a name within this network namespace. The name is reserved by binding an abstract Unix
+/// socket.
 ///
-/// The name is free when the last copy of the socket is closed, so its holder must not leave copies to forked children.
+/// The name becomes free only when the last copy of the socket is closed. The owner must therefore not leave copies
+/// open in forked children.
 #[derive(Debug)]
 pub(crate) struct NameLease {
     _socket: UnixListener,

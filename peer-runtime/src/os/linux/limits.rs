@@ -10,7 +10,7 @@ use crate::os::tcp_table::{self, TcpState};
 
 /// The maximum number of processes that are read per process tree.
 const PROCESSES: usize = 64;
-/// Version 1 of control groups shows a number above this one if there is no limit.
+/// In cgroup v1, a limit above this value means that no limit is set.
 const UNLIMITED: u64 = 1 << 62;
 
 /// The listening sockets of each network namespace, keyed by inode number.
@@ -72,8 +72,8 @@ impl Process {
         Self { status: read(path.join("status")), limits: read(path.join("limits")), descriptors, path }
     }
 
-    /// Counts the open descriptors against their limit. The limit caps the numbers of new descriptors, so descriptors
-    /// with higher numbers do not count.
+    /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the limit to descriptor
+    /// numbers, so only descriptors numbered below the limit are counted.
     fn descriptors(&self) -> Option<Usage> {
         let limit = number(&self.limits, "Max open files").filter(|_| !self.descriptors.is_empty())?;
         Some(Usage { used: self.descriptors.iter().filter(|number| **number < limit).count() as u64, limit })

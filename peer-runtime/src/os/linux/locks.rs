@@ -14,15 +14,20 @@ pub(crate) const LOCK_RETRY: Duration = Duration::from_secs(1);
 
 /// Opens a lock file for `flock`, and creates it if it is missing.
 ///
-/// A lock is a fifo. Its holder opens it for reading and writing, and takes a `flock` on it. A waiter opens it for
-/// reading, tries the lock, and then polls for the hang-up that the kernel reports when the last writer closes the
-/// fifo. A plain file has no such event, and a blocking `flock` waits for one file only and cannot be cancelled.
+/// The lock file is a fifo. The holder opens it for reading and writing, and takes a `flock` on it. A waiter opens it
+/// for reading, tries to lock it, and then polls it. The kernel reports a hang-up when the last writer closes the fifo,
+/// which wakes the waiter.
 ///
-/// A waiter never misses a release. The holder unlocks before it closes the fifo, and the kernel does the same for a
-/// killed process. A waiter is itself a writer while it tries the lock. If the attempt fails, another process still
-/// holds the lock or will close the fifo later.
+/// A plain file would not work, because it has no hang-up event. A blocking `flock` would not work either, because it
+/// waits for only one file and cannot be cancelled.
 ///
-/// A child that a test has forked keeps the fifo open without holding the lock, so a waiter also retries periodically.
+/// A waiter never misses a release, for two reasons. First, the holder unlocks before it closes the fifo, and the
+/// kernel uses the same order for a killed process. Second, a waiter has the fifo open for writing while it tries to
+/// lock. If the attempt fails, another process still holds the lock or has yet to close the fifo, so a hang-up will
+/// follow.
+///
+/// There is one exception: a child that a test has forked can keep the fifo open without holding the lock, which
+/// prevents the hang-up. A waiter therefore also retries periodically.
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     let options = access.custom_flags(libc::O_NONBLOCK | libc::O_NOFOLLOW);
     let fifo = loop {

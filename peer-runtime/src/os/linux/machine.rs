@@ -31,7 +31,8 @@ pub(crate) fn core_pattern() -> Option<String> {
     Some(fs::read_to_string("/proc/sys/kernel/core_pattern").ok()?.trim_end().to_owned())
 }
 
-/// Whether the kernel is writing the core file of the process. It marks the process as exiting only afterwards.
+/// Whether the kernel is writing a core file for the process. The kernel marks the process as exiting only after the
+/// core file is written.
 pub(crate) fn is_dumping_core(pid: u32) -> bool {
     fs::read(format!("/proc/{pid}/status"))
         .is_ok_and(|status| String::from_utf8_lossy(&status).contains("CoreDumping:\t1"))

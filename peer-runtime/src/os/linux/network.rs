@@ -1,4 +1,5 @@
-//! Kernel support for test networks: creates namespaces and virtual cables, and moves sockets into the namespaces.
+//! Kernel support for test networks. Creates network namespaces, connects them with veth pairs (called *cables* here),
+//! and moves sockets into the namespaces.
 
 mod destination;
 mod fabric;

@@ -1,4 +1,5 @@
-//! Keeps track of the descendants of peers. The keeper is a subreaper, and each descendant inherits a tag.
+//! Keeps track of the descendants of peers. The keeper is a child subreaper, so the kernel makes it the parent of
+//! orphaned descendants. An inherited tag shows which peer each orphan descends from.
 
 use std::collections::{HashMap, HashSet};
 use std::{fs, io};
@@ -8,7 +9,7 @@ use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 use crate::os::processes::{self, Seen};
 use crate::os::unix::process_tag::{self, ProcessTag};
 
-/// The descendants of peers that have lost their parents.
+/// The orphaned processes that descend from peers.
 pub(crate) struct Orphans {
     /// The cached tags, by pid. The cache is valid because an orphan's pid is not reused until the orphan is reaped.
     tags: HashMap<u32, Option<ProcessTag>>,

@@ -13,8 +13,9 @@ pub(crate) fn stderr_of_parent() -> Option<File> {
     if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
         return None;
     }
-    // Duplicate the descriptor of a regular file: a reopened file would have its own offset, so the parent would
-    // overwrite our text. Also duplicate a socket, which cannot be reopened.
+    // Reopen the parent's standard error if possible, and otherwise duplicate its descriptor. A socket cannot be
+    // reopened. A regular file must not be reopened: it would get a separate offset, and the parent would overwrite
+    // what this process writes.
     let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
     let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
     (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))

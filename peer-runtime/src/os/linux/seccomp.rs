@@ -24,7 +24,7 @@ const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
 
-/// A system call to suspend. Conditions test the low 32 bits of an argument.
+/// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of one argument.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rule {
     call: c_long,
@@ -46,7 +46,8 @@ impl Rule {
 pub(crate) struct Filter(Vec<sock_filter>);
 
 impl Filter {
-    /// Suspends the calls that match a rule, and every call of a program of another architecture.
+    /// Compiles a filter that suspends the system calls that match a rule. It also suspends all system calls of
+    /// executables that were built for another CPU architecture.
     pub(crate) fn new(rules: &[Rule]) -> Self {
         let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
         let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
@@ -73,7 +74,7 @@ impl Filter {
     /// Fails with `EBUSY` if the thread already has a filter with a listener.
     pub(crate) fn install(&self) -> io::Result<Listener> {
         ARCHITECTURE.ok_or(Errno::NOSYS)?;
-        // With this flag, only SIGKILL interrupts a call that the listener has received.
+        // With this flag, no signal except SIGKILL can interrupt a system call once the listener has received it.
         let mut flags = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
         let mut installed = self.install_with(flags);
         if matches!(installed, Err(Errno::INVAL)) {
@@ -112,7 +113,7 @@ pub(crate) struct Notification {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Answer {
-    /// The kernel runs the call.
+    /// Let the kernel run the system call normally.
     Continue,
     Value(i64),
     Error(Errno),
@@ -123,7 +124,8 @@ pub(crate) enum Answer {
 pub(crate) struct Listener(OwnedFd);
 
 impl Listener {
-    /// Blocks until the next call. Returns `None` when no thread has the filter any more. Call it from one thread only.
+    /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
+    /// Only one thread may use this method.
     pub(crate) fn next(&self) -> io::Result<Option<Notification>> {
         loop {
             let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
@@ -140,8 +142,8 @@ impl Listener {
         }
     }
 
-    /// Receives a suspended call. The listener must be readable. Returns `None` if a signal has interrupted the call in
-    /// the meantime.
+    /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
+    /// system call in the meantime.
     pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
         // SAFETY: `seccomp_notif` consists of integers, so all zeroes is a valid value.
         let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
@@ -156,13 +158,13 @@ impl Listener {
         }
     }
 
-    /// Whether the caller still waits. If so, its thread id has not been reused.
+    /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.
     pub(crate) fn is_waiting(&self, notification: &Notification) -> bool {
         // SAFETY: `IS_VALID` takes a `u64`.
         unsafe { self.control(IS_VALID, &mut { notification.id }) }.is_ok()
     }
 
-    /// Resumes the caller. Returns whether it was still waiting.
+    /// Resumes the suspended thread with `answer`. Returns whether the thread was still waiting.
     pub(crate) fn answer(&self, notification: &Notification, answer: Answer) -> bool {
         let (val, error, flags) = match answer {
             Answer::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
@@ -173,8 +175,9 @@ impl Listener {
         unsafe { self.control(SEND, &mut libc::seccomp_notif_resp { id: notification.id, val, error, flags }) }.is_ok()
     }
 
-    /// Resumes the caller with a copy of `fd` as its result, or with the error that prevents this, such as `EMFILE`.
-    /// Returns whether the caller got the descriptor. Needs Linux 5.14.
+    /// Resumes the suspended thread, and makes its system call return a copy of `fd`. If the copy fails, for example
+    /// with `EMFILE`, the system call returns that error. Returns whether the thread got the descriptor. Needs Linux
+    /// 5.14.
     pub(crate) fn answer_with_descriptor(&self, notification: &Notification, fd: impl AsFd, cloexec: bool) -> bool {
         let mut request = libc::seccomp_notif_addfd {
             id: notification.id,

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-// Optional information. These stubs return a neutral value.
+// Queries for information that callers can do without. These stubs return an empty or default value.
 
 pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {
     None

@@ -9,8 +9,8 @@ use rustix::process::{Signal, kill_process};
 
 use crate::os::processes::{self, Seen};
 
-/// The shortest interval for polling a process, since no event reports the exit of a non-child. The interval grows up
-/// to `LONGEST`.
+/// The initial interval for polling whether a process has exited. The interval grows up to `LONGEST`. Polling is needed
+/// because no event reports the exit of a process that is not a child.
 const SHORTEST: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_millis(50);
 

@@ -1,4 +1,4 @@
-//! Names that the processes of one user share: files with a `flock`.
+//! Reserves names across all processes of one user. Each name is a file, which its owner locks with `flock`.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,4 +1,5 @@
-//! Finds the descendants of peers among all processes: by the session of the peer, or by a tag in their environment.
+//! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's session, or has the
+//! peer's tag in its environment.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -82,7 +83,8 @@ impl Orphans {
     }
 
     fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
-        // Once a session is empty, an unrelated process may reuse the session id as its pid.
+        // A matching session id is not enough. Once the peer's session is empty, an unrelated process may get the same
+        // pid and start a session with the same id.
         let is_reused = |pid, started| Seen::read(pid).is_some_and(|now| Some(now.started) != started);
         let peer = self.peers.iter().find(|(_, (pid, started))| *pid == seen.session && !is_reused(*pid, *started));
         peer.map(|(tag, _)| *tag).or_else(|| tags(seen.pid).into_iter().find(|tag| self.peers.contains_key(tag)))

@@ -1,5 +1,5 @@
-//! Kills a process subtree whose members may be starting new processes. It first stops the processes until a search
-//! finds no new ones, and then kills them all.
+//! Kills a process subtree whose members may be starting new processes. The processes first get SIGSTOP, until a search
+//! finds no new ones. Then they all get SIGKILL.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -27,7 +27,7 @@ pub(crate) const KEEPER: &str = "--peer-keeper=1";
 
 type Key = (u32, u64);
 
-/// A descendant of a peer that outlived the peer, so that the keeper killed it.
+/// A descendant of a peer that was still running after the peer exited, and that the keeper therefore killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeakedProcess {
     pub(crate) pid: u32,
@@ -44,8 +44,8 @@ pub(crate) struct LeakedProcess {
 #[derive(Debug)]
 pub(crate) struct SubtreeKill {
     found: HashSet<Key>,
-    /// The killed processes; `None` for the keeper of a nested origin and its descendants, which would have ended
-    /// anyway.
+    /// The killed processes. The value is `None` for a process that does not count as leaked: the keeper of a peer that
+    /// started its own peers, and that keeper's descendants. They would have exited anyway.
     killed: HashMap<Key, Option<LeakedProcess>>,
     /// The process group of the peer that leaked the processes. If it is `None`, the processes are not reported.
     group: Option<u32>,
@@ -79,15 +79,17 @@ impl SubtreeKill {
         Vec::new()
     }
 
-    /// Stops the processes. Returns whether all were stopped already.
+    /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped.
     fn stop(&mut self, found: &[Found]) -> bool {
         let is_new = |process: &Found| !self.found.contains(&process.key());
         let running: Vec<_> = found.iter().filter(|process| is_new(process) || !process.seen.stands_still()).collect();
-        // Groups first: no process of a group can escape by forking at this moment.
+        // Signal the process groups first. A signal to a group reaches all members at once, so none can escape by
+        // forking.
         signal_groups(running.iter().copied(), Signal::STOP);
         let mut still = true;
         for process in running {
-            // Another user's process cannot be stopped, so it does not count. The deadline ends the wait for it.
+            // Another user's process cannot be stopped, so treat it as stopped. The deadline limits the later wait for
+            // its exit.
             let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
             still &= signal(&process.seen, Signal::STOP).as_ref().is_err_and(refused);
             self.growing |= self.found.insert(process.key());
@@ -110,7 +112,8 @@ impl SubtreeKill {
         }
     }
 
-    /// Adds processes of earlier searches that still run, but have lost the ancestors through which they were found.
+    /// Adds to `found` the running processes that an earlier search found but this search missed. A search misses a
+    /// process once the ancestors that led to it have exited.
     fn add_lost(&mut self, found: &mut Vec<Found>) {
         let found_again: HashSet<_> = found.iter().map(Found::key).collect();
         self.found.retain(|key| {
@@ -172,7 +175,8 @@ impl Commands {
     }
 }
 
-/// Describes a process that the leader of `group` leaked; `None` for a keeper and its descendants.
+/// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns `None` for a keeper and
+/// its descendants, which do not count as leaked.
 fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Option<LeakedProcess> {
     let Seen { pid, group: own_group, .. } = found.seen;
     let (command, mut below_keeper) = commands.of(pid).clone();

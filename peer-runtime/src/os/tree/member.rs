@@ -12,7 +12,7 @@ use crate::os::processes::{self, Seen};
 /// The longest command line that is reported, in bytes.
 const COMMAND: usize = 300;
 
-/// Sends a signal to the process that was `seen`, and not to a later one with the same pid.
+/// Sends a signal to the process that `seen` describes. A later process that has reused the pid is never signalled.
 pub(crate) fn signal(seen: &Seen, signal: Signal) -> io::Result<()> {
     let held = ProcessHandle::open(seen.pid)?;
     match Seen::read(seen.pid) {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
 
-/// A process to spawn. It leads its own session and process group.
+/// Describes a process to spawn. The new process becomes the leader of its own session and process group.
 #[derive(Debug)]
 pub(crate) struct SpawnPlan<'a> {
     /// The paths to try to execute, in order.

@@ -1,12 +1,14 @@
 //! Tags that identify a peer and all its descendants. A process keeps its tag when it changes its parent, session or
 //! environment.
 //!
-//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. An
-//! administrator may also have set this limit for all users, including the hard limit. So a tag is below the hard
-//! limit, and is recognized by a division remainder that round numbers do not have. If the hard limit allows it, a tag
-//! is also larger than any limit that people usually set.
+//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. A tag
+//! must therefore be below the hard limit.
+//!
+//! An administrator may also have set this limit, and such a value must not be mistaken for a tag. So every tag has a
+//! fixed remainder modulo `DIVISOR`, which round numbers do not have. If the hard limit allows it, a tag is also larger
+//! than any limit that people usually set.
 
-/// A tag of a peer and its descendants.
+/// A number that identifies a peer and all its descendants.
 pub(crate) type ProcessTag = u64;
 
 /// Every tag divided by `DIVISOR` leaves `REMAINDER`.
@@ -16,13 +18,14 @@ const REMAINDER: ProcessTag = 312;
 /// The minimum number of tags that must fit below the hard limit. With fewer, an unused tag would be hard to find.
 const FEWEST: ProcessTag = 10_000;
 
-/// Tags above this are unique on this machine.
+/// Tags above this value come from a range so large that they can be treated as unique on this machine.
 pub(crate) const UNIQUE: ProcessTag = 1 << 32;
 
 /// All tags are below this.
 const END: ProcessTag = ProcessTag::MAX >> 2;
 
-/// Makes a tag from any number. If the hard limit is too low for tags, the kernel refuses to set the result.
+/// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If that limit leaves too little room for
+/// tags, the result exceeds it, and the kernel will refuse to set the tag.
 pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     let low = hard.filter(|hard| *hard / DIVISOR > FEWEST);
     let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| (1, hard.min(END) / DIVISOR));

@@ -1,5 +1,5 @@
-//! Defers a fatal signal until the reports are written. Unlike tokio's signal handlers, this handler gives way to
-//! handlers that the user installs.
+//! Defers a fatal signal until the test reports are written. If the user installs a handler for the same signal, that
+//! handler takes precedence. Tokio's signal handling is not used because it does not allow this.
 
 use std::ffi::c_int;
 use std::os::fd::IntoRawFd;
@@ -46,8 +46,8 @@ extern "C" fn caught(signal: c_int) {
     }
 }
 
-/// Raises `signal` with its default action. This function returns if the thread blocks the signal, or if this process
-/// is pid 1 of a container.
+/// Raises `signal` with its default action, which normally kills this process. The function returns only if the thread
+/// blocks the signal, or if this process is pid 1 of a container.
 pub(crate) fn die_of(signal: c_int) {
     // SAFETY: both calls take any signal, and are async-signal-safe.
     unsafe {

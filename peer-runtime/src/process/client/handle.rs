@@ -60,7 +60,8 @@ pub(crate) struct Process {
     crash_watch: OnceLock<CrashWatch>,
     /// For a process on another host: the crash location that the relay reported.
     far_crash: OnceLock<CrashReport>,
-    /// For a process on another host: the note on side effects of tracing from the relay's latest check.
+    /// For a process on another host: the relay's latest warning about how ptrace may have changed the process's
+    /// behaviour.
     far_remark: Mutex<Option<String>>,
     /// The kernel's count of out-of-memory kills at the time when this process was spawned.
     killed_before: u64,
@@ -68,8 +69,8 @@ pub(crate) struct Process {
     ran_out_of_memory: AtomicBool,
     /// The processes that this process leaked. Set once all its descendants have exited.
     gone: watch::Sender<Option<Vec<LeakedProcess>>>,
-    /// The sequence number of the latest pause or resume request. The lock allows one request at a time, and the number
-    /// lets a request ignore late answers to earlier requests.
+    /// The sequence number of the latest pause or resume request. The lock allows only one request at a time. The
+    /// number is used to ignore late answers to earlier requests.
     turn: tokio::sync::Mutex<u32>,
     pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
     /// For a process on another host: the callers waiting for the relay to report its condition, oldest first.
@@ -128,8 +129,8 @@ impl Process {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
         }
-        // Check the stages in the order in which a crash passes through them, so that a crash that advances during the
-        // checks is not missed.
+        // A crash has three stages: the signal is pending, the handler runs, and the process exits. Check them in that
+        // order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
         let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(look));
         if matches!(of_handler, Condition::InCrashHandler(_)) {
@@ -168,8 +169,8 @@ impl Process {
         self.keeper_error.get().map(String::as_str)
     }
 
-    /// Starts watching the process for a crash. With [`Tracing::Lasting`] the keeper has spawned the process stopped,
-    /// so this also resumes it.
+    /// Starts watching the process for a crash. With [`Tracing::Lasting`], the keeper has kept the process stopped
+    /// since the spawn, so this method also resumes it.
     pub(super) fn watch_and_release(&self, tracing: Tracing) {
         self.crash_watch.get_or_init(|| CrashWatch::begin(self.pid, tracing));
         if tracing == Tracing::Lasting {
@@ -278,12 +279,12 @@ impl Process {
             }
             ProcessEvent::Examined { condition, tracing_remark } => {
                 *self.far_remark.lock() = tracing_remark;
-                // The caller may have given up.
+                // The send fails if the caller has stopped waiting.
                 let _ = self.examining.lock().pop_front().map(|waiter| waiter.send(condition));
             }
             ProcessEvent::Paused { turn, errno } => {
                 if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn) {
-                    // The caller may have given up.
+                    // The send fails if the caller has stopped waiting.
                     let _ = sender.send(errno);
                 }
             }
@@ -301,7 +302,7 @@ impl Process {
     }
 }
 
-// For the reports of a relay about a process on its host.
+// Methods that record what a relay reports about a process on another host.
 #[cfg(hosts)]
 impl Process {
     /// Records the relay's report that the process was killed for lack of memory.

@@ -223,14 +223,14 @@ impl Keeper {
         if let Some(ProcessEntry::Requested(answer)) = asked
             && let Err(Ok(process)) = answer.send(Ok(process))
         {
-            // The caller has given up.
+            // The caller has stopped waiting for the spawn, so nothing owns the new process.
             process.kill();
         }
     }
 
     fn refused(&self, tag: ProcessTag, why: io::Error) {
         if let Some(ProcessEntry::Requested(answer)) = self.forget(tag) {
-            // The caller may have given up.
+            // The send fails if the caller has stopped waiting.
             let _ = answer.send(Err(why));
         }
     }
@@ -276,8 +276,8 @@ impl Keeper {
                 process.happened(ProcessEvent::Gone { leaked: Vec::new() });
             }
         };
-        // Sweep on a separate thread, because scanning all processes is slow. If the thread cannot be started, the
-        // waiting callers time out.
+        // Kill the remaining processes on a separate thread, because scanning all processes is slow. If the thread
+        // cannot be started, the waiting callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
     }
 }

@@ -136,6 +136,6 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
 }
 
 pub(super) fn not_entered(error: &io::Error) -> io::Error {
-    // `execve` never fails with this error kind, so callers can tell the two failures apart.
+    // `execve` never fails with this error kind, so callers can tell this error from a failure to execute the program.
     io::Error::new(io::ErrorKind::NotADirectory, format!("cannot enter its directory: {error}"))
 }

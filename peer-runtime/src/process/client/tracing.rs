@@ -1,4 +1,4 @@
-//! Decides which processes are traced.
+//! Decides which processes are traced with ptrace, which finds the location of a crash.
 
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
@@ -8,8 +8,8 @@ use crate::api::options::EnvValue;
 use crate::os::processes;
 use crate::process::client::request::SpawnRequest;
 
-/// Chooses the tracing mode for a new process. Nodes that run the origin's own executable report their crashes
-/// themselves, so by default they are traced continuously only if a relay starts them.
+/// Chooses the tracing mode for a new process. A node that runs the origin's own executable reports its crashes itself.
+/// By default, such a node is therefore not traced from its start, unless a relay starts it on another host.
 pub(super) fn choose(request: &SpawnRequest, is_relayed: bool) -> Tracing {
     let variable = |name: &str| match request.env.iter().rfind(|(key, _)| key == name) {
         Some((_, EnvValue::Set(value))) if !value.is_empty() => Some(value.to_string_lossy().into_owned()),

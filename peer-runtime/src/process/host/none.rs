@@ -61,7 +61,7 @@ impl HostLease {
     }
 }
 
-// For the end of a test's scope.
+// Methods that are used when a test's scope ends.
 #[cfg(feature = "test")]
 impl HostLease {
     pub(crate) fn has_own_dir(&self) -> bool {

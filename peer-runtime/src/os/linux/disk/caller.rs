@@ -1,6 +1,7 @@
-//! The descriptors, memory and paths of a thread whose system call is suspended.
+//! Inspects the descriptors, memory and paths of a thread that seccomp has suspended in a system call.
 //!
-//! An invalid argument gives `None`. The kernel then runs the call, and reports the error to the caller.
+//! The methods return `None` if an argument of the system call is invalid. The kernel then runs the system call, and
+//! reports the error to the thread.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -35,8 +36,8 @@ impl Caller {
         Self(format!("/proc/{tid}").into())
     }
 
-    /// Runs `inspect`, and retries it as the caller's user if permission is denied. In a container, root may not
-    /// inspect the processes of other users.
+    /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread. This is needed in
+    /// containers, where even root cannot always inspect the processes of other users.
     pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match inspect() {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -122,20 +123,22 @@ fn field(text: &str, name: &str, radix: u32) -> io::Result<u64> {
         .map_err(|_| io::Error::other(format!("cannot read the field `{name}` from /proc")))
 }
 
-/// Sets the user and group with which this thread accesses files, if it may. Returns the previous ones.
+/// Sets the user and group with which this thread accesses files, if the kernel permits the change. Returns the
+/// previous user and group.
 fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     use rustix::process::{dumpable_behavior, set_dumpable_behavior};
-    /// Changing the file system user makes the whole process undumpable for a moment. This lock keeps another thread
-    /// from saving that temporary state and restoring it later.
+    /// Changing the file system user clears the dumpable flag of the whole process, so this function saves and restores
+    /// the flag. Without this lock, a second thread could save the cleared flag and restore that wrong value.
     static CHANGING: peer_base::util::mutex::Mutex<()> = peer_base::util::mutex::Mutex::new(());
     let _changing = CHANGING.lock();
     let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
     // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.
     let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
-    // Restore the capabilities that `setfsuid` has dropped, since the inspected thread may have them too. If this
-    // fails, the inspection reports an error.
+    // Restore the capabilities that `setfsuid` has dropped, because inspecting a thread requires all capabilities that
+    // it has. If this fails, the inspection reports an error.
     let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
-    // Fails only for dumpable mode 2, which only the kernel can set, and which `setfsuid` has left unchanged.
+    // Restoring the flag fails only if its value was 2, which only the kernel can set. That is harmless, because
+    // `setfsuid` has not changed the flag in that case.
     let _ = dumpable.and_then(set_dumpable_behavior);
     before
 }

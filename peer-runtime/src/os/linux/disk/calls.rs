@@ -57,7 +57,7 @@ pub(crate) enum Effect {
     /// Syncs the file with this inode number.
     SyncMapped(u64),
     SyncAll,
-    /// Writes to this file may be durable without another call.
+    /// Writes to this file may become durable without a separate sync call, as with `O_SYNC`.
     WriteThrough(Inode),
     /// Creates a new file whose writes may be durable without a separate sync call.
     CreateWriteThrough(Creation),
@@ -72,13 +72,13 @@ pub(crate) fn filter(with_writes: bool) -> Filter {
     Filter::new(&[SYNCS, if with_writes { &writes } else { &[] }].concat())
 }
 
-/// Whether the call is a write that does not sync. Such a call matters only when the disk is full.
+/// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.
 pub(crate) fn is_plain_write(Notification { call, args, .. }: &Notification) -> bool {
     let syncs = *call == Some(libc::SYS_pwritev2) && args[5] as u32 & SYNC_WRITE != 0;
     !syncs && call.is_some_and(|call| WRITES.contains(&call))
 }
 
-/// Whether the call does nothing but sync.
+/// Whether the system call only syncs, and has no other effect.
 pub(crate) fn is_plain_sync(notification: &Notification) -> bool {
     matches!(notification.call, Some(libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_sync | libc::SYS_syncfs))
 }
@@ -137,8 +137,8 @@ fn decode_write(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec
 
 fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
     let Some(OpenFile { inode, flags, .. }) = caller.file(fd)? else { return Ok(Vec::new()) };
-    // Also report write-through mode here: for a file that was created outside the disk's directory, the inode was
-    // unknown until now.
+    // If the file is open for synchronous writes, report that too. The file may have been created outside the simulated
+    // disk's directory, and then its inode was unknown until now.
     let through = (inode.kind.is_file() && writes_through(flags)).then(|| Effect::WriteThrough(inode.clone()));
     Ok(through.into_iter().chain([Effect::Sync(inode)]).collect())
 }

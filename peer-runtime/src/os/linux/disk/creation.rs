@@ -1,5 +1,5 @@
-//! Creates a file on behalf of a caller that opens it with `O_SYNC`. If the kernel created the file, the caller could
-//! rename it before the simulated disk has learned its inode.
+//! Creates a file on behalf of a peer that opens a new file with `O_SYNC`. The simulated disk must learn the file's
+//! inode. If the kernel created the file, the peer could rename it before the disk has looked it up.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};

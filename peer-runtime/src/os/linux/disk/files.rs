@@ -1,4 +1,4 @@
-//! Holes, mount points and timestamps.
+//! File system helpers for sparse files, mount points and timestamps.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,5 @@
-//! A handle to a file or directory that follows it through renames, and keeps its inode number from being reused.
+//! A handle to a file or directory. The handle stays valid across renames, and keeps the inode number from being
+//! reused.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -15,9 +16,11 @@ use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The lowest descriptor number for inode handles. Lower numbers are left to the test, which may use `select`.
+/// The lowest descriptor number for inode handles. Lower numbers are left to the test, because `select` works only with
+/// numbers below 1024.
 const LOWEST: RawFd = 1024;
-/// The buffer size for listing a directory. Only a single read is atomic, so the buffer holds about 100,000 names.
+/// The buffer size for listing a directory. A listing is atomic only if it takes a single read, so the buffer is large
+/// enough for about 100,000 names.
 const LISTING: usize = 4 << 20;
 /// The kernel's size limit for an extended attribute's value, and for the list of attribute names.
 const ATTRIBUTE: usize = 64 << 10;
@@ -95,7 +98,8 @@ impl Inode {
 
     pub(crate) fn open_to_read(&self) -> io::Result<File> {
         let file = self.open(OFlags::RDONLY)?;
-        // Read-ahead would make preallocated space look like data. Without the advice, copies only take longer.
+        // Turn off read-ahead, which would make preallocated space look like data. If this fails, copying the file only
+        // takes longer.
         let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
         Ok(file)
     }

@@ -1,5 +1,5 @@
-//! A process can install a seccomp filter only on itself. So the new process installs the filter, and sends the
-//! listener descriptor to a socket of its origin.
+//! Hands a seccomp listener from a new process to the origin. A process can install a seccomp filter only on itself. So
+//! the new process installs the filter, and sends the listener descriptor to a socket of its origin.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -57,8 +57,8 @@ impl ListenerInbox {
         Ok(Self { socket, name })
     }
 
-    /// Receives the seccomp listener after the spawn. If a keeper was lost after an earlier spawn attempt, several
-    /// listeners may have arrived, and the last one is used.
+    /// Receives the seccomp listener after the spawn. Several listeners may have arrived, because a spawn is retried if
+    /// the keeper dies. The last listener is used.
     pub(crate) fn take(self) -> io::Result<Listener> {
         let listener = self.socket.incoming().map_while(Result::ok).filter_map(receive).last();
         listener.ok_or_else(|| {

@@ -1,6 +1,6 @@
 //! Finds the IPv4 address among the arguments of a system call, whose pointers may be invalid.
 //!
-//! Nothing here allocates or takes a lock, since a signal handler may make the call.
+//! Nothing here allocates or takes a lock, because the system call may come from a signal handler.
 
 use std::ffi::{c_long, c_void};
 use std::mem::offset_of;
@@ -9,9 +9,10 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 /// The maximum size of a socket address that the kernel accepts, in bytes.
 const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_storage>();
 
-/// Returns the IPv4 address that a system call refers to. `read` fills a buffer from the caller's memory, and returns
-/// whether it succeeded. Also returns `None` for an address that the kernel will reject, so that the caller gets the
-/// kernel's error.
+/// Returns the IPv4 address that a system call refers to, if any. Returns `None` for an address that the kernel will
+/// reject, so that the calling thread gets the kernel's error.
+///
+/// `read` fills a buffer from the calling thread's memory, and returns whether it succeeded.
 pub(super) fn of(call: c_long, args: [u64; 6], read: impl Fn(u64, &mut [u8]) -> bool) -> Option<Ipv4Addr> {
     let (at, length) = match call {
         libc::SYS_connect | libc::SYS_bind => (args[1], args[2] as u32),
@@ -21,7 +22,7 @@ pub(super) fn of(call: c_long, args: [u64; 6], read: impl Fn(u64, &mut [u8]) -> 
             let mut header = [0; size_of::<libc::msghdr>()];
             read(args[1], &mut header).then_some(())?;
             let length = i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
-            // The kernel truncates an oversized address only in a `msghdr`, so do the same here.
+            // The kernel truncates an oversized address in a `msghdr`, although it rejects one elsewhere. Do the same.
             (u64::from_ne_bytes(*header.first_chunk()?), u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32))
         }
     };

@@ -1,4 +1,5 @@
-//! The namespaces of a network, each with a virtual cable to this process.
+//! The namespaces of a test network, one for each simulated host. A veth pair, called a *cable*, connects each
+//! namespace to this process, which acts as the network's switch.
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
@@ -20,8 +21,8 @@ const LOOPBACK: u32 = 1;
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every
 /// namespace.
 const ETH0: u32 = 100;
-/// The id to which root is mapped inside the user namespace. Some servers refuse to run as root, and root could undo
-/// injected faults.
+/// The user and group id that root gets inside the user namespace. Peers must not run as root: some servers refuse to,
+/// and root could undo injected faults.
 const NOBODY: u32 = 65_534;
 /// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may impose a lower
 /// limit.
@@ -29,7 +30,7 @@ const BACKLOG: usize = 4 << 20;
 const PACKET_VNET_HDR: c_int = 15;
 const PACKET_QDISC_BYPASS: c_int = 20;
 
-/// The namespaces of one test network. They exist as long as this process or any process inside them.
+/// The namespaces of one test network. They exist until this process and all processes inside them have exited.
 pub(crate) struct Fabric {
     /// The network namespace that holds the switch's end of every cable.
     hub: File,
@@ -88,7 +89,8 @@ impl Fabric {
         ["ns/user", "ns/mnt", &network, &name].map(|path| format!("/proc/{}/{path}", std::process::id())).into()
     }
 
-    /// The non-blocking socket that carries the IPv4 frames of a host, each behind a `virtio_net_hdr`.
+    /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is preceded by a
+    /// `virtio_net_hdr`.
     pub(crate) fn cable(&self, host: u8) -> BorrowedFd<'_> {
         self.hosts[&host].cable.as_fd()
     }
@@ -145,8 +147,8 @@ fn new_network() -> io::Result<(File, Netlink)> {
     // These fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-    // Turn off rate limiting: resetting a connection needs the answer to an injected SYN, even right after a keepalive
-    // probe.
+    // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects a SYN and
+    // needs the reply. The limit could suppress that reply right after a keepalive probe.
     let _ = fs::write("/proc/sys/net/ipv4/tcp_invalid_ratelimit", "0");
     Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
 }

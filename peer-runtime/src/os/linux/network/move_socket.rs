@@ -10,7 +10,8 @@ use std::path::PathBuf;
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET};
 use socket2::{Socket, Type};
 
-/// The options that programs set before `connect` or `bind`, by level.
+/// The socket options that are copied to the new socket, grouped by protocol level. Applications commonly set these
+/// before `connect` or `bind`.
 const OPTIONS: &[(c_int, &[c_int])] = &[
     (SOL_SOCKET, &[libc::SO_REUSEADDR, libc::SO_REUSEPORT, libc::SO_KEEPALIVE, libc::SO_BROADCAST, libc::SO_LINGER]),
     (SOL_SOCKET, &[libc::SO_RCVTIMEO, libc::SO_SNDTIMEO, libc::SO_RCVLOWAT, libc::SO_OOBINLINE, libc::SO_TIMESTAMP]),

@@ -1,4 +1,4 @@
-//! Passes a socket from the switch to its origin.
+//! Passes a socket descriptor from the test network's switch process to the origin.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;

@@ -1,8 +1,10 @@
 //! Moves a socket into a test network when it first uses an address of that network.
 //!
-//! Only the address determines the network, so any number of tests can share a thread. A seccomp filter reports the
-//! system calls of a test's threads and child processes. Threads that already existed cannot get the filter, so
-//! `wrappers` reports their calls.
+//! The address alone determines the network, so any number of tests can share a thread.
+//!
+//! Socket system calls are intercepted in two ways. A seccomp filter covers a test's threads and child processes.
+//! Threads that existed before the filter was installed do not have it, so the `wrappers` module covers them by
+//! overriding the C library's functions.
 
 use std::ffi::c_int;
 use std::net::Ipv4Addr;
@@ -18,8 +20,8 @@ use socket2::{Domain, SockRef, Socket, Type};
 use super::{destination, move_socket, refusal};
 use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
 
-/// Returns the socket mark of the network that contains an address, if any. The function must not allocate or take a
-/// lock.
+/// A function that returns the `SO_MARK` value of the test network that contains an address, if there is one. It must
+/// not allocate or take a lock.
 type MarkOf = fn(Ipv4Addr) -> Option<u32>;
 /// Creates a socket in the network of this address, from the arguments of `socket(2)`.
 type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
@@ -39,25 +41,25 @@ pub(crate) fn redirect_process(mark_of: MarkOf, socket_in: SocketIn) -> io::Resu
     Ok(())
 }
 
-/// Redirects every socket call that has an address, on this thread and on the threads and children that it starts
-/// later.
+/// Intercepts every socket system call that takes an address. This applies to the calling thread, and to the threads
+/// and child processes that it starts later.
 pub(crate) fn redirect_thread() -> io::Result<()> {
     // SAFETY: the descriptor is invalid, so the kernel reads nothing.
     if unsafe { libc::syscall(libc::SYS_connect, probe(), 0_usize, 0_usize) } == 0 {
         return Ok(());
     }
     let (sender, installed) = mpsc::channel();
-    // Start the serving thread before installing the filter, so that it does not inherit the filter. It exits after the
-    // last filtered thread has exited.
+    // Start the thread that answers the intercepted system calls before installing the filter, so that this new thread
+    // does not inherit the filter. The thread exits after the last filtered thread has exited.
     threads::spawn("peer-sockets", move || installed.into_iter().for_each(|listener| serve(&listener)))?;
     let always = [libc::SYS_connect, libc::SYS_bind, libc::SYS_sendmsg, libc::SYS_sendmmsg].map(Rule::always);
-    // `send` is `sendto` with an address of length 0.
+    // Intercept `sendto` only if its address length is not 0. This skips `send`, which is `sendto` without an address.
     let filter = Filter::new(&[&always[..], &[Rule::any_bit(libc::SYS_sendto, 5, u32::MAX)]].concat());
     sender.send(filter.install().map_err(|error| refusal::of_filter(&error))?).map_err(io::Error::other)
 }
 
-/// Returns an invalid descriptor that detects the filter: a `connect` on it succeeds only on a thread that has the
-/// filter.
+/// Returns an invalid descriptor number that is used to test whether a thread has the filter. A `connect` on this
+/// descriptor succeeds if the filter is installed, and fails otherwise.
 fn probe() -> RawFd {
     RawFd::MIN + std::process::id() as RawFd
 }
@@ -96,7 +98,7 @@ impl Route {
     }
 
     /// Creates a socket in the test network with the same settings as `old`. Returns `None` if `old` is already in that
-    /// network, or if the kernel will reject the call.
+    /// network, or if the kernel will reject the intercepted system call anyway.
     fn replacement(&self, old: &Socket) -> io::Result<Option<Socket>> {
         let (domain, kind) = (old.domain()?, old.r#type()?);
         let is_in_use = kind == Type::STREAM && (old.peer_addr().is_ok() || old.is_listener()?);

@@ -55,20 +55,21 @@ wrap! {
     sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
 }
 
-/// A constructor that looks up the original functions. It must run before the `before_main` hook, from which a node
-/// never returns.
+/// An ELF constructor that looks up the original functions. It must run before the `before_main` hook, because in a
+/// node that hook never returns.
 #[used]
 #[unsafe(link_section = ".init_array.00199")]
 static FIND_ORIGINALS: extern "C" fn() = find_originals;
 
-/// Moves the socket of a call if the call's address is in a test network. Returns whether the call may proceed, and
-/// sets `errno` if not.
+/// Moves the socket of a system call into a test network, if the address argument belongs to such a network. Returns
+/// whether the system call may proceed, and sets `errno` if not.
 ///
 /// # Safety
 /// No other thread may unmap or write what the arguments point to.
 unsafe fn prepare(call: c_long, given: &[u64]) -> bool {
     let args = std::array::from_fn(|at| given.get(at).copied().unwrap_or(0));
-    // SAFETY: `errno` belongs to this thread, and the caller keeps the memory as it is.
+    // SAFETY: `errno` belongs to this thread. The caller guarantees that the memory behind the arguments stays mapped
+    // and unchanged.
     unsafe {
         let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| destination::read_own(at, bytes));
         let before = *errno;

@@ -111,7 +111,8 @@ impl HostConnection {
         upkeep.abort();
         let ended = match end {
             TrunkEnd::Silent => None,
-            // The launcher of a per-peer host is a guard, which exits only after it has removed the host.
+            // Give the launcher time to exit. If the host was created for a single peer, the launcher is a guard
+            // process, which exits only after it has removed the host.
             TrunkEnd::Closed => self.launcher.ended_within(if self.host.is_per_peer() { LEAVE } else { KILLED }).await,
         };
         self.launcher.end();
@@ -125,7 +126,7 @@ impl HostConnection {
         };
         for entry in entries.into_values() {
             match entry.state {
-                // The caller may have given up.
+                // The send fails if the caller has stopped waiting.
                 HostProcessState::Requested(answer) => drop(answer.send(Err(self.lost()))),
                 HostProcessState::Running(process) => {
                     process.lost(Reason::HostLost(format!("{}: {why}", self.host)));
@@ -291,7 +292,7 @@ impl HostConnection {
                 if let HostProcessState::Requested(answer) = requested
                     && let Err(Ok(process)) = answer.send(Ok(process))
                 {
-                    // The caller has given up.
+                    // The caller has stopped waiting for the spawn, so nothing owns the new process.
                     process.kill();
                 }
             }
@@ -319,7 +320,7 @@ impl HostConnection {
                 self.trunk.close_window(PipeId { process: number, pipe: Pipe::Input });
                 self.files.is_written(number, outcome);
             }
-            // The caller may have given up.
+            // The caller may have stopped waiting for the files, in which case they are dropped.
             FromRelay::Fetched { number, files } => {
                 drop(self.fetches.lock().remove(&number).map(|answer| answer.send(files)))
             }

@@ -20,8 +20,8 @@ use crate::resources;
 /// How often a relay marks its cached executable as in use. `launch/host/start.sh` keeps an unused build for ten times
 /// this interval.
 const BUILD_TOUCHED: Duration = Duration::from_secs(60);
-/// The age after which a relay may remove the directory of another relay that no longer runs. Until then, a user may
-/// still need the files to investigate a failure.
+/// How old the directory of a dead relay must be before another relay removes it. Until then, a user may still need the
+/// files to investigate a failure.
 const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The prefix of a relay directory's name.
@@ -82,8 +82,8 @@ impl Directory {
         self.programs.as_deref().unwrap_or(self).path()
     }
 
-    /// Finishes with a test's subdirectory. If `keeps` is true, marks it to be kept permanently. Otherwise returns its
-    /// path for the caller to remove.
+    /// Handles the subdirectory of a test that has ended. If `keeps` is true, marks it to be kept permanently.
+    /// Otherwise returns its path for the caller to remove.
     pub(super) fn clear(&mut self, name: OsString, keeps: bool) -> Option<PathBuf> {
         if keeps {
             self.kept.insert(name);

@@ -1,4 +1,5 @@
-//! Reads the directory of a node on its host, for a bundle.
+//! Reads the files in a node's directory on a remote host. They go into the bundle of diagnostic files that a failed
+//! test leaves.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -14,7 +15,8 @@ const ALL_BYTES: u64 = 4 << 20;
 /// The maximum number of directory entries to list.
 const LISTED: usize = 1_000;
 
-/// Reads logs first, and small files before large ones. Follows no link below `directory`.
+/// Reads the files in `directory`: logs first, and small files before large ones. Does not follow symbolic links inside
+/// `directory`.
 pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
     let (mut folders, mut found, mut files, mut listed) = (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
     while let Some(folder) = folders.pop_front() {

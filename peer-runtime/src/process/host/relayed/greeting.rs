@@ -25,9 +25,9 @@ use crate::os;
 use crate::process::launch::{self, Executable, NEEDS};
 use crate::protocol::wire::relay::{FromRelay, LIMIT, RelayHello, Relayed};
 
-/// The time limit from starting a launcher such as `ssh` until its host is ready to start nodes. In this time the
-/// launcher may copy the executable, pull an image or wait in a queue. The limit is below a test's default time limit,
-/// so that the report can include the launcher's output.
+/// How long a host may take to become ready for nodes, measured from the start of a launcher such as `ssh`. The
+/// launcher may have to copy the executable, pull an image or wait in a queue. The limit is below a test's default time
+/// limit, so that the report can include the launcher's output.
 const HOST_WAIT: Duration = Duration::from_secs(50);
 /// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies randomly around the
 /// current value.
@@ -108,7 +108,7 @@ async fn attempt(host: &Host, peer: &str, deadline: Deadline, limit: Duration) -
     Err(fail(problem, &said))
 }
 
-/// Waits for the hello of the relay. Sends the executable first, if the host asks for it.
+/// Waits for the relay's hello message. If the host asks for the executable, sends that first.
 async fn hear(
     input: OwnedFd,
     output: &Reader,
