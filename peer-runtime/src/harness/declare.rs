@@ -1,4 +1,4 @@
-//! The tests, groups and hooks that a target declares, in link-time tables.
+//! The tests, groups and hooks that a test target declares. The linker collects them into tables.
 
 mod body;
 mod fixture;

@@ -16,10 +16,11 @@ use crate::api::verdict::Verdict;
 use crate::os;
 use crate::scope::{self, Scope};
 
-/// The id of the process that installed the exit handler, or 0. A forked child has another id, so it skips the handler.
+/// The id of the process that installed the exit handler, or 0. A forked child has a different id, and therefore skips
+/// the handler.
 static WATCHED: AtomicU32 = AtomicU32::new(0);
 
-/// Whether a peer has crashed and the crash cannot be attributed to a test, so that the whole run must fail.
+/// Whether a peer has crashed and the crash cannot be attributed to a test. Such a crash fails the whole run.
 static HAS_CRASH: AtomicBool = AtomicBool::new(false);
 
 static HAS_FAILED_TEST: AtomicBool = AtomicBool::new(false);
@@ -40,7 +41,7 @@ pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
 
-/// Records that a test has failed or panicked, which explains a failure of the run.
+/// Records that a test has failed or panicked. If the run then fails, this test is a known reason.
 pub(super) fn test_failed() {
     HAS_FAILED_TEST.store(true, Ordering::SeqCst);
 }

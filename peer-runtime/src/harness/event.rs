@@ -42,8 +42,8 @@ pub(crate) struct Finished {
     /// Whether the test is a plain `#[test]`, which libtest runs itself.
     pub(crate) is_plain: bool,
     pub(crate) verdict: Verdict,
-    /// All attempts, or none if the test did not run. Attempts before the last one keep no peers, and only the end of
-    /// their output.
+    /// All attempts. Empty if the test did not run. For attempts before the last one, the peer snapshots are discarded
+    /// and only the end of the output is kept.
     pub(crate) attempts: Vec<AttemptOutcome>,
     /// The number of this round, starting at 1.
     pub(crate) round: u32,
@@ -81,16 +81,17 @@ impl Finished {
 pub(crate) enum Note {
     /// The peers of a test or a group leaked a process, which was killed.
     Leaked(Leak),
-    /// A warning that a passing result proves less than it seems to. This note is shown even under nextest.
+    /// A warning that a test which passed may have checked less than it seems to. This note is shown even under
+    /// nextest.
     Caveat(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
     /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
     Blocked(Blocked),
-    /// SIGINT and SIGTERM cannot be watched.
+    /// The handlers for SIGINT and SIGTERM could not be installed.
     #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
     SignalsNotWatched(String),
-    /// A progress message from a long operation, such as shrinking.
+    /// A progress message from a long operation, such as shrinking a fault schedule.
     #[cfg_attr(not(feature = "faults"), expect(dead_code, reason = "nothing is shrunk"))]
     Progress(String),
     /// Any other problem that fails no test, such as a panic in the background.
@@ -137,7 +138,7 @@ pub(crate) enum Event {
     UnitStarted { running: Arc<Running>, attempt: u32 },
     /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
-    /// A test or a hook has been waiting for a long time for slots that other runs hold.
+    /// A test or a hook has been waiting a long time to start, because other test runs occupy the slots that it needs.
     UnitWaiting { name: String, kind: UnitKind, wait: Wait },
     /// A line of output, with the label of its node. Sent only if output is shown live.
     Output { name: Arc<str>, label: Option<Arc<str>>, line: String },
@@ -154,8 +155,8 @@ pub(crate) enum Event {
     UnitFinished(Box<Finished>),
     /// The last event of a run.
     RunFinished(Summary),
-    /// A test has called `exit` while the tests and hooks in `running` were running. Once the reporter has written the
-    /// reports, it sends on `printed` or drops that sender.
+    /// A test has called `exit`. `running` names the tests and hooks that were running at that time. When the reports
+    /// are written, the reporter signals this by sending on `printed` or by dropping it.
     ProcessExits { running: Vec<String>, printed: mpsc::SyncSender<()> },
 }
 

@@ -1,9 +1,10 @@
 //! Plain `#[test]` and `#[tokio::test]` functions, which libtest runs itself.
 //!
-//! Libtest runs each test on its own thread, and joins the thread before it prints the result. So a test's scope is
-//! created when its thread first asks for one, and a thread-local destructor ends the scope. Libtest does not expose
-//! its verdict. Therefore a panic is reported immediately, while libtest still captures the output, and `ending` infers
-//! the other results from the exit status of the process.
+//! Libtest runs each test on its own thread, and joins the thread before it prints the result. A test's scope is
+//! created when its thread first needs a scope. A thread-local destructor ends the scope.
+//!
+//! Libtest does not tell this library whether a test passed. A panic is therefore reported immediately, while libtest
+//! still captures the output. The module `ending` infers all other results from the exit status of the process.
 
 pub(super) mod conclusion;
 pub(super) mod ended;
@@ -29,7 +30,7 @@ use crate::scope::{self, Scope};
 
 thread_local! {
     static TEST: RefCell<Option<PlainTest>> = const { RefCell::new(None) };
-    /// Whether it has already been determined if this thread runs a plain test.
+    /// Whether this thread has already been classified as running a plain test or not.
     static IS_KNOWN: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -50,8 +51,8 @@ pub(crate) fn scope() -> Option<Scope> {
     with_test(|test| test.scope().clone())
 }
 
-/// A guard that prevents the calling thread from being treated as a plain test. It is needed because libtest runs a
-/// `#[peer_test]` on the same kind of thread.
+/// A guard that prevents the calling thread from being treated as a plain test. The guard is needed because libtest's
+/// threads look the same for a `#[peer_test]` and for a plain test.
 pub(super) struct NotPlain {
     was_known: bool,
 }
@@ -87,8 +88,8 @@ pub(super) fn watch() {
     }
 }
 
-/// Called when a test fails. Creates a scope for a test that has none yet, because the test may have used a shared
-/// server through its port alone.
+/// Called when a test fails. A test may have used a shared server only through its port, and then has no scope yet.
+/// This function creates the scope in that case.
 fn settle() {
     if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
@@ -102,12 +103,13 @@ fn panicked(record: &Record) -> bool {
     let (message, location) = (record.message.clone(), Some(record.location.clone()));
     let problem = Problem::Panicked(PanicProblem { message, at: Some(SystemTime::now()), location, recorded: None });
     let is_test = with_test(|test| test.panicked(problem)).is_some();
-    // Leave out the threads of a `#[peer_test]`, which have entered a scope: such a test reports its own verdict.
+    // Ignore panics on the threads of a `#[peer_test]`, because such a test reports its own verdict. Those threads are
+    // recognized by having entered a scope.
     if is_test || !scope::has_entered() && matches!(thread::role(), Role::Test(_)) {
         ending::test_failed();
     }
-    // Print the crash now, because the report of a `#[peer_test]` only comes after the panic message, which may have a
-    // long backtrace.
+    // If a linked peer has crashed, print the crash now. The report of a `#[peer_test]` comes only after the panic
+    // message, and a long backtrace may lie in between.
     if !is_test && let Some(crash) = scope::unknown_crash() {
         report::print_captured(&crash.to_string());
     }

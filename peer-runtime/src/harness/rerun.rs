@@ -24,8 +24,8 @@ impl Ignored {
         if test.ignore.is_some() { Self::Yes } else { Self::No }
     }
 
-    /// Infers from the command line whether a plain test may be ignored, because its attributes are not visible to this
-    /// crate.
+    /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot see the attributes of
+    /// a plain test.
     pub(crate) fn of_plain_test() -> Self {
         let is_included = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
         if is_included { Self::Perhaps } else { Self::No }
@@ -42,20 +42,22 @@ pub(crate) fn with_variables(test: &str, ignored: Ignored, seed: Option<u64>) ->
     Some(variables + &command(test, ignored)?)
 }
 
-/// Returns the command that reruns `test`. Returns `None` if cargo or nextest runs this executable, but the arguments
-/// that select the executable are unknown.
+/// Returns the command that reruns `test`. Returns `None` if cargo or nextest started this executable and the cargo
+/// flags that select it are unknown.
 pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     let own = name::own_path();
     let Some(package) = setting::text("CARGO_PKG_NAME") else { return Some(directly(test, ignored)) };
     match cargo::build_of_test(&own) {
-        // The package does not match, so another test has started this executable and passed on its own environment.
+        // `CARGO_PKG_NAME` names a different package. So another test started this executable, which inherited that
+        // test's environment.
         Some(build) if build.package != package => Some(directly(test, ignored)),
         Some(build) if runner::is_nextest() => {
             Some(by_nextest(&build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
         }
         Some(build) => Some(by_cargo(&build, test, ignored)),
-        // Either `cargo run` started this executable, or this process has run out of descriptors. A doctest gets no
-        // command, because its executable is outside cargo's profile directories.
+        // The build is unknown. Either `cargo run` started this executable, or this process has run out of file
+        // descriptors, or this is a doctest. A doctest gets no command. It is recognized by an executable outside
+        // cargo's profile directories.
         None => (!runner::is_nextest() && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored)),
     }
 }

@@ -63,8 +63,9 @@ impl BodyError {
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::of_failure(failure);
         }
-        // Let peer exits be recorded before taking the timestamp, so that a crash is dated before this failure. Format
-        // the error last, because `anyhow` may take a second to resolve its backtrace.
+        // The order matters. First let the exits of peers be recorded, so that a crash gets an earlier timestamp than
+        // this failure. Then take the timestamp. Format the error last, because `anyhow` may take a second to resolve
+        // its backtrace.
         failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
@@ -99,8 +100,8 @@ pub fn outcome(outcome: impl Outcome) -> BodyResult {
     outcome.into_result()
 }
 
-/// Runs the future of a body or a hook, and converts its result. Generated code calls it. The future is boxed, so this
-/// is compiled once for each result type, not for each future.
+/// Runs the future of a body or a hook, and converts its result. Generated code calls this function. Because the future
+/// is boxed, the function is compiled once per result type instead of once per future.
 pub fn run<'a, T: 'a, R: 'a>(
     future: Box<dyn Future<Output = T> + 'a>,
     convert: fn(T) -> R,

@@ -10,8 +10,8 @@ use super::moment::Moment;
 #[linkme::distributed_slice]
 pub static GROUPS: [Group];
 
-/// A condition that stops repeating a test or a group. After each round, it is checked against the results of the
-/// direct children.
+/// A condition that ends the repetition of a test or a group. It is checked after each round. The children of a group
+/// are the tests and groups directly inside it. A repeated test counts as its own only child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
     /// Stop when at least one child has failed.
@@ -80,7 +80,7 @@ impl Group {
         GROUPS.iter().find(|group| group.module.is_empty()).unwrap_or(&Self::DEFAULT)
     }
 
-    /// Returns the moments of the group's init hook and end hook.
+    /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end hook runs.
     pub(crate) fn moments(&self) -> [Moment; 2] {
         match self.module {
             "" => [Moment::InitPerSuite, Moment::EndPerSuite],

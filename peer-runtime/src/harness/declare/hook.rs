@@ -63,8 +63,9 @@ impl Hook {
     }
 }
 
-/// Selects how the return type `T` of an init hook becomes a fixture. For a `Result`, generated code uses the inherent
-/// items below, which the compiler tries first. For any other type, it uses the items of [`Infallible`].
+/// Converts `T`, the return type of an init hook, into a fixture. If `T` is a `Result`, generated code resolves to the
+/// inherent items below, because the compiler prefers them to trait items. For any other type, the same code resolves
+/// to the items of [`Infallible`].
 #[derive(Debug)]
 pub struct Returned<T>(PhantomData<T>);
 

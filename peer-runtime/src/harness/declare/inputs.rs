@@ -38,7 +38,7 @@ pub enum Requirement {
 /// The kind of function that has the parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// A test whose body runs in the process of the test.
+    /// A test whose body runs in the origin.
     Test {
         /// Whether the test has the argument `nodes = N`.
         has_nodes: bool,
@@ -62,8 +62,8 @@ pub trait FromInputs<'a>: Sized {
     /// Takes the parameter out of `inputs`.
     ///
     /// # Panics
-    /// If `inputs` does not contain the value. The compiler and the plan check reject such a function before any test
-    /// runs.
+    /// If `inputs` does not contain the value. A function with such a parameter is rejected before any test runs,
+    /// either by the compiler or by `plan::check`.
     fn from_inputs(inputs: &'a Inputs) -> Self;
 }
 
@@ -110,8 +110,8 @@ impl<'a, T: Send + Sync + 'static> FromInputs<'a> for &'a T {
 }
 
 impl Requirement {
-    /// Rejects a parameter that the function cannot take. Generated code calls it in a const for each parameter, so
-    /// that the compile error points at the parameter.
+    /// Rejects a parameter that the function cannot take. Generated code calls this method in a separate constant for
+    /// each parameter, so that the compile error points at that parameter.
     #[track_caller]
     pub const fn check(self, role: Role) {
         match (self, role) {

@@ -1,4 +1,4 @@
-//! The description of a test's node that has not started yet.
+//! Describes a node of a test before the node starts.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use peer_node::diag::error::Error;
 use crate::api::options::{Endpoint, NamedPorts};
 use crate::scope::{self, Scope};
 
-/// Describes a node of a `#[peer_test]` that has not started yet. A start option that is written as a closure receives
-/// a `Member` as its argument.
+/// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
+/// `Member` as its argument.
 ///
 /// Needs the feature `test`.
 ///
@@ -36,7 +36,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Plans `count` nodes, and leases their ports and addresses for the current scope.
+    /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the current scope.
     pub(crate) fn plan(count: u32, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
         let of_one = |_| ports.iter().map(lease).collect::<Result<_, Error>>().map(NamedPorts);

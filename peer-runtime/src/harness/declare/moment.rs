@@ -1,4 +1,4 @@
-//! The moments of a run at which hooks run.
+//! The points in a run at which hooks are called.
 
 /// When a hook runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

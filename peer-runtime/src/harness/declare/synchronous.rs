@@ -1,7 +1,7 @@
-//! Runs synchronous tests and hooks outside the runtime of their thread, so that they can use a runtime of their own.
+//! Runs synchronous tests and hooks outside the harness's tokio runtime, so that they can start a runtime of their own.
 //!
-//! A synchronous body is wrapped in a future, like any other body. When that future is polled, it asks [`drive`] to
-//! leave the runtime and to poll it again from outside.
+//! A synchronous body is wrapped in a future, like any other body. On its first poll, the future signals [`drive`] to
+//! leave the runtime. `drive` then polls the future again, outside the runtime.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -37,7 +37,7 @@ async fn move_to(place: Place) {
             PLACE.set(Place::Leaving);
             Poll::Pending
         }
-        // After one poll outside, `drive` returns to the runtime.
+        // `drive` polls the future only once outside the runtime, and then enters the runtime again.
         _ => Poll::Pending,
     })
     .await;

@@ -42,7 +42,7 @@ pub enum Leaks {
 /// Where the body of a test runs.
 #[derive(Clone, Copy, Debug)]
 pub enum Body {
-    /// In the process of the test.
+    /// In the origin.
     Here(fn(&Inputs) -> BodyFuture<'_>),
     /// In every node of the test. The inputs contain the rank of the node.
     Everywhere(fn(&Inputs) -> BodyFuture<'_>),
@@ -102,7 +102,8 @@ pub struct Test {
     pub repeat: Repeat,
     /// How many times the test is retried after a failure.
     pub retries: u32,
-    /// How many slots the test occupies. The default is one slot per node.
+    /// How many slots the test occupies. Slots limit the number of nodes that run at once. The default is one slot per
+    /// node.
     pub weight: Option<u32>,
     /// Whether no other test may run at the same time.
     pub exclusive: bool,
@@ -160,7 +161,7 @@ impl Test {
         }
     }
 
-    /// The test's path including the crate name, in the form in which remote functions are shown.
+    /// The test's path including the crate name. It has the same form as the paths of remote functions in reports.
     pub(crate) fn whole_path(&self) -> String {
         format!("{}::{}", self.module, self.name)
     }
@@ -191,8 +192,8 @@ pub(crate) fn tests() -> Vec<&'static Test> {
     tests
 }
 
-/// Whether this is a test executable. The `main` function of such an executable runs tests, so it must not run in a
-/// node.
+/// Whether this is a test executable. A node must not run the `main` function of such an executable, because that
+/// function runs the tests.
 pub(crate) fn is_test_executable() -> bool {
     !TESTS.is_empty()
 }

@@ -29,7 +29,7 @@ type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 /// A comment from a rank: the rank number and the comment text.
 pub(super) type Comment = (usize, String);
 
-/// The test that a node runs, and its rank.
+/// Tells a node which test to run, and which rank the node has.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
     /// The test's module. The module and the name identify the test, because the node runs the same executable as the
@@ -77,14 +77,13 @@ pub(crate) fn comment(text: &str) -> bool {
     COMMENTS.get().map(|(rank, to)| to.send((*rank, text.to_owned()))).is_some()
 }
 
-/// Whether this node has had a panic or an error, so that its body may be about to fail.
+/// Whether a panic or an error has occurred in this node. If so, the test body may be about to fail.
 pub(super) fn is_failing() -> bool {
     panic::have_happened() || failure::has_been_made()
 }
 
-/// Runs the body of a test in this node. This function decodes the job and encodes the result itself, because both
-/// sides are the same build and need only one encoding. This avoids compiling the two types for every encoding that
-/// [`answer`] supports.
+/// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid compiling their types for
+/// every encoding that [`answer`] supports. One encoding is enough, because the origin and the node are the same build.
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
         Ok(job) => run(job).await,
@@ -102,7 +101,7 @@ async fn run(job: Job) -> Result<(), RankError> {
     let Some((test, body)) = find(&job) else {
         return Err(failed(format!("this executable has no `everywhere` test `{}::{}`", job.module, job.name)));
     };
-    // Each attempt boots new nodes, so nothing has set this before.
+    // Each attempt boots new nodes, so `COMMENTS` is still unset.
     let _ = COMMENTS.set((job.rank, job.comments.clone()));
     let (done, outcome) = oneshot::channel();
     let run = move || {
@@ -132,8 +131,8 @@ fn failed(text: String) -> RankError {
     RankError::Failed { text, place: None, infrastructure: false, at: SystemTime::now() }
 }
 
-/// Lets the origin ask for the current source location of the body that runs on this thread. Returns the arguments for
-/// [`awaits::observed`].
+/// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
+/// calling thread. Returns the arguments for [`awaits::observed`].
 fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
     let (say, said) = mpsc::channel();
@@ -145,7 +144,7 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
             said.lock().recv_timeout(PLACE).ok()?
         })
     };
-    // A node runs one rank of one test.
+    // `RANK` is still unset, because a node runs only one rank of one test.
     let _ = node::RANK.set((test.whole_path(), Box::new(place)));
     (look, move |place| drop(say.send(place))) // The node may be ending.
 }

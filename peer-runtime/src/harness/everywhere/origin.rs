@@ -14,8 +14,8 @@ use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
 use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};
 
-/// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may be
-/// the first cause.
+/// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may
+/// have caused the first reported failure.
 const FIRST_CAUSE: Duration = Duration::from_secs(1);
 
 /// The name of the mailbox for the ranks' comments, chosen so that no test uses it by accident.
@@ -44,8 +44,8 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}
     ranks.settle().await;
     ranks.last_comments().await;
-    // Drop the pending calls. The report already lists the ranks that were still running, and would list them again as
-    // calls in flight.
+    // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a running rank, and as a
+    // call in flight.
     ranks.calls.clear();
     match ranks.first_cause() {
         None => Ok(()),
@@ -60,7 +60,8 @@ impl Ranks {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
         let comments = peer_node::node::route::mailbox::<Comment>(COMMENTS);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
-        // Each node has sent its `home` number, which is part of its mailbox addresses, in its hello message.
+        // A node's `home` is the number that identifies its process in mailbox addresses. The node sent this number in
+        // its hello message.
         let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
@@ -164,7 +165,7 @@ impl Ranks {
     }
 }
 
-/// A guard that restricts the test's barriers to the ranks while it is alive.
+/// While this guard exists, only the ranks take part in the test's barriers.
 struct OwnBarriers(Scope);
 
 impl OwnBarriers {

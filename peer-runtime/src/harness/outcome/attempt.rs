@@ -34,9 +34,9 @@ pub(crate) struct AttemptOutcome {
     pub(crate) lane: Vec<lane::LaneEntry>,
     /// The value of `PEER_SEED` that reproduces the attempt's faults.
     pub(crate) seed: Option<u64>,
-    /// The output of the peers and the panics of the test.
+    /// The output of the peers, together with the test's own panic messages.
     pub(crate) output: Vec<Line>,
-    /// The comments from `peer::comment`, and the harness's remarks about crashes and leaks.
+    /// The comments from `peer::comment`, and those that the harness adds about crashes and leaks.
     pub(crate) comments: Vec<String>,
     /// The directory of the attempt, if it is kept.
     pub(crate) directory: Option<PathBuf>,
@@ -44,14 +44,14 @@ pub(crate) struct AttemptOutcome {
     pub(crate) blocked: Vec<Blocked>,
     /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
     pub(crate) later: Vec<(String, Problem)>,
-    /// The reason that was passed to a `peer::skip` call which had no effect, because it came from a spawned task or
-    /// thread.
+    /// The reason given to a `peer::skip` call that had no effect. A call has no effect if it comes from a spawned task
+    /// or thread.
     pub(crate) lost_skip: Option<String>,
     /// The time at which the body failed.
     pub(crate) failed_at: Option<Instant>,
     /// Whether the network traffic report has already been added to the comments and attachments.
     pub(crate) has_network_report: bool,
-    /// The operations that show why a history is invalid.
+    /// If the checker rejected a history of operations, the operations that show the violation.
     #[cfg_attr(
         not(any(feature = "faults", feature = "harness")),
         allow(dead_code, reason = "there are no histories and no bundles")
@@ -107,7 +107,8 @@ impl AttemptOutcome {
         let evidence = Failure { scope, peers: &self.peers, output: &self.output, problem, at: failed_at }.evidence();
         Diagnosis { cause: self.first_cause, asides: self.asides } = ranking::rank(&evidence);
         let head = self.first_cause.as_ref().and_then(FirstCause::head);
-        // Comment on missing evidence only if no source line was found. Otherwise only the bundle mentions the gaps.
+        // The notes say what could not be inspected. Add them as comments only if the test timed out and the diagnosis
+        // found no source line. In all other cases, only the bundle contains them.
         if evidence.symptom.has_waited && head.is_none_or(|head| head.sites().is_empty()) {
             let nodes = self.peers.stacks.nodes().into_iter();
             self.comments.extend(nodes.flat_map(|node| node.notes).collect::<BTreeSet<_>>());
@@ -130,7 +131,7 @@ impl AttemptOutcome {
         self.output.sort_by_key(|line| line.at);
     }
 
-    /// Adds a comment for each peer whose tracing may have contributed to the failure.
+    /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
     pub(crate) fn note_tracing(&mut self) {
         let peers = self.peers.own.iter().chain(&self.peers.of_groups);
         self.comments.extend(peers.filter_map(|peer| peer.tracing_remark()));
@@ -158,7 +159,7 @@ impl AttemptOutcome {
     }
 }
 
-/// A thread that was still blocked some time after its scope ended, and was abandoned.
+/// A thread that the harness abandoned, because it was still blocked some time after its scope had ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Blocked {
     /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or hook itself.

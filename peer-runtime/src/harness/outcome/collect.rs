@@ -34,7 +34,8 @@ impl Failure<'_> {
     /// shows.
     pub(super) fn evidence(&self) -> Evidence {
         let (text, mut hang) = (self.problem.to_string(), self.peers.stacks.hang());
-        // A client's error message may contain the server's address, so put the requests to a mentioned port first.
+        // A client's error message may contain the server's address. Sort the requests so that those whose port appears
+        // in the message come first.
         hang.requests.sort_by_key(|request| !mentions(&text, &format!(":{}", request.port)));
         let symptom = self.symptom(&text);
         let (exits, calls) = (self.exits(), self.calls(&hang, &text));
@@ -115,8 +116,8 @@ impl Failure<'_> {
         let own = self.problem.location().unwrap_or_default();
         let panic = |(at, panic): (usize, &PrintedPanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone().unwrap_or_default());
-            // A node's last output may be read after the node has exited, so a panic on such a node always counts as
-            // earlier than the failure.
+            // The last output of a node may be read only after the node has exited, so its timestamps can be too late.
+            // Therefore any panic on a node that has exited counts as earlier than the failure.
             let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
             if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
                 return None;
@@ -172,8 +173,8 @@ fn is_abort_notice(panic: &PrintedPanic) -> bool {
         || panic.location.contains("core/src/panicking.rs")
 }
 
-/// Whether this panic is the standard library's notice that the preceding panic happened while its thread was already
-/// unwinding.
+/// Whether this panic is only a notice from the standard library. The notice says that the preceding panic happened
+/// during unwinding.
 fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
     panic.message.as_deref() == Some(peer_node::diag::panic::IN_CLEANUP)
 }

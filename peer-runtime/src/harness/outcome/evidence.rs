@@ -29,8 +29,8 @@ pub(super) struct Evidence {
 pub(super) struct Symptom {
     /// Whether the test waited for something that did not happen in time.
     pub(super) has_waited: bool,
-    /// Whether the test was polling with a check that returned quickly, which means that it was not waiting for a
-    /// request.
+    /// Whether the test was repeating a check that returned quickly each time. If so, the test was not waiting for the
+    /// answer to a request.
     pub(super) is_polling: bool,
     pub(super) is_barrier: bool,
     pub(super) is_lost_connection: bool,
@@ -50,10 +50,10 @@ pub(crate) struct Exit {
     pub(crate) location: Option<Location>,
     /// How long before the test's failure the peer exited.
     pub(crate) before: Duration,
-    /// Whether the peer crashed. If false, the peer is a tool that has finished its work.
+    /// Whether the peer crashed. If false, the peer is a short-lived tool that exited after finishing its work.
     pub(super) is_crash: bool,
-    /// Whether a panic could have caused this exit. A panic makes a process exit or abort, so any signal other than
-    /// SIGABRT has a different cause.
+    /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this is false if a signal
+    /// other than SIGABRT killed the process.
     pub(super) may_follow_panic: bool,
     pub(super) relation: Relation,
 }
@@ -78,7 +78,8 @@ pub(crate) struct Panic {
     pub(crate) location: Location,
     /// The line in the library that panicked, if `location` points to the library's caller.
     pub(crate) raised_at: Option<Location>,
-    /// Whether `location` is in a library, and a backtrace would show the user's line.
+    /// Whether `location` is in a library only because no backtrace is available to find the calling line in the user's
+    /// code.
     pub(crate) lacks_backtrace: bool,
     pub(crate) message: String,
     /// How long before the test's failure the panic happened.
@@ -107,8 +108,7 @@ pub(crate) struct Call {
     /// The node's description of where the function currently is, including its callers.
     pub(crate) place: String,
     pub(crate) location: Option<Location>,
-    /// The wait chain that starts at the thread or task that runs the function. Empty if that thread or task was not
-    /// found.
+    /// The wait chain of the thread or task that runs the function. Empty if that thread or task was not found.
     pub(crate) chain: Chain,
     /// Whether a caller is waiting for the result. If false, a cast started the function, which may be a long-running
     /// server.

@@ -9,14 +9,14 @@ use peer_inspect::hang::{Chain, Cycle, End, Missing, Party, Request};
 use super::evidence::{Call, Exit, Panic, Returned};
 use super::node_facts::NodeFacts;
 
-/// The diagnosis that a report prints before the failure that the test saw.
+/// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FirstCause {
     /// Findings that are defects regardless of what the test did. The first entry is reported as the cause.
     pub(crate) proofs: Vec<Counted>,
     /// Where the test, or a call or request that it made, was waiting. These findings state facts and assign no blame.
     pub(crate) paths: Vec<Counted>,
-    /// Possible causes. This field, `missing` and `facts` are empty if there is a proof.
+    /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all empty.
     pub(crate) candidates: Vec<Counted>,
     pub(crate) missing: Vec<Missing>,
     pub(crate) facts: NodeFacts,
@@ -35,11 +35,11 @@ pub(crate) enum Class {
 pub(crate) enum Finding {
     Exit(Exit),
     Panic(Panic),
-    /// A signal has stopped the node.
+    /// The node is suspended by a signal such as SIGSTOP.
     Stopped(NodeId),
     Cycle(Cycle),
-    /// A wait chain whose first thread or task spins, blocks its runtime, or waits at a point where healthy servers
-    /// rarely wait for long.
+    /// A wait chain that starts at a suspicious thread or task: one that spins, blocks its runtime, or waits where a
+    /// healthy server rarely waits for long.
     Chain(Chain),
     Request(Request),
     Call(Call),
@@ -48,7 +48,7 @@ pub(crate) enum Finding {
     Test(String),
 }
 
-/// A finding, together with the other nodes on which an equal finding was made.
+/// A finding on one node, and the other nodes that have the same finding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Counted {
     pub(crate) finding: Finding,
@@ -69,7 +69,8 @@ impl FirstCause {
         self.proofs.first().or(self.paths.first()).map(|it| &it.finding)
     }
 
-    /// The node that the leading finding blames, or the node that runs the function which the test called.
+    /// The node that the first finding blames. If that finding is a remote call, the node that runs the called
+    /// function.
     #[cfg(feature = "harness")]
     pub(crate) fn node(&self) -> Option<&NodeId> {
         self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()

@@ -1,5 +1,5 @@
-//! Collects the panics in the nodes of a failed test, from the nodes' output, from their log lines, and by asking the
-//! nodes.
+//! Collects the panics in the nodes of a failed test. There are three sources: the panic messages in the nodes' output,
+//! their log lines, and the lists that the nodes return on request.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -81,7 +81,7 @@ impl NodePanics {
     /// are included only if `with_received` is true.
     pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
         let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
-        // Remove duplicates: a panic's normal output may have arrived after the node returned its list of panics.
+        // Remove duplicates. A panic from a node's list may also appear in output that arrived after the list.
         let is_new = |all: &[PrintedPanic], it: &PrintedPanic| {
             let is_same = |known: &PrintedPanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
             !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
@@ -117,7 +117,7 @@ impl NodePanics {
 #[derive(Default)]
 pub(super) struct Caller {
     pub(super) location: Option<Location>,
-    /// Whether the caller is unknown and the node has printed no backtrace, which would reveal it.
+    /// Whether the caller is unknown and the node has printed no backtrace. A backtrace would reveal the caller.
     pub(super) lacks_backtrace: bool,
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct Peers {
     pub(crate) of_groups: Vec<Snapshot>,
     /// Peers that other tests have started, and that this test may depend on. Their stacks are not captured.
     pub(crate) shared: Vec<Snapshot>,
-    /// The long-lasting faults that had been injected when the attempt ended.
+    /// The long-lasting faults that were injected before the attempt ended.
     pub(crate) bands: Vec<BandSpan>,
     /// The stacks of the peers that were still running, if the test failed.
     pub(crate) stacks: Stacks,
@@ -86,8 +86,8 @@ impl Peers {
         }
         let ask = |name: &str| peers.all().find(|peer| peer.name() == name)?.copied_stacks(deadline);
         let stacks = Stacks::of(peers.all().filter_map(|peer| Some((peer.id(), peer.process()?.1))).collect(), ask);
-        // Thread stacks do not show where async functions wait. Asking a node for that runs user code, so do it only on
-        // request.
+        // Thread stacks do not show where async functions are waiting, so the nodes must be asked. Answering runs user
+        // code in the node, so ask only if `with_awaits` is true.
         let waiting = peers.all().filter(|peer| with_awaits && !peer.is_at_barrier());
         let awaits = waiting.flat_map(|peer| {
             let places = peer.places(deadline).into_iter();
@@ -125,7 +125,7 @@ impl Peers {
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
-        // Strip the rank number that follows the function path in the name of a rank's call.
+        // The call that runs a rank is named `path (rank N)`. Keep only the path.
         let path = |call: &str| call.split(' ').next().unwrap_or(call).to_owned();
         let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), path(call))));
         Functions { remote: registry::paths(), in_flight: in_flight.collect() }

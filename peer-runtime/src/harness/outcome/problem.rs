@@ -96,7 +96,7 @@ impl Problem {
         matches!(self.innermost(), Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted)
     }
 
-    /// Whether the run stopped waiting before the body ended.
+    /// Whether the harness stopped waiting for the body before the body had ended.
     pub(crate) fn is_abandoned(&self) -> bool {
         matches!(self.innermost(), Self::TimedOut(_) | Self::GraceExpired(_) | Self::Crashed(_) | Self::Interrupted)
     }
@@ -185,7 +185,7 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Panicked(panic) => f.write_str(&panic.message),
-            // The report shows the output of all nodes elsewhere.
+            // Omit the node output from the error, because the report shows it elsewhere.
             Self::Returned(error) => match (error.error(), error) {
                 (Some(error), _) => write!(f, "{}", error.clone().without_output()),
                 (None, BodyError::Failed { text, .. } | BodyError::Other(text, _)) => f.write_str(text),

@@ -41,9 +41,9 @@ impl RankFailure {
         format!("rank {}, `{}`", self.rank, self.node)
     }
 
-    /// A sort key that puts the most likely cause first. Lost nodes come first, because other ranks fail before the
-    /// loss is noticed. Reported failures follow in order of time. Skips come last, because a skip must not hide a
-    /// failure.
+    /// A sort key that puts the most likely cause first. Lost nodes come first: a loss is noticed late, after it has
+    /// already made other ranks fail. Reported failures follow in order of time. Skips come last, because a skip must
+    /// not hide a failure.
     pub(crate) fn order(&self) -> (bool, Option<SystemTime>, usize) {
         let (is_skip, at) = match &self.cause {
             RankCause::Lost(_) => (false, None),

@@ -1,4 +1,5 @@
-//! Sorts the evidence about a failure into proofs, paths and candidates. `docs/src/causes.md` has the same table.
+//! Sorts the evidence about a failure into three classes. Proofs are definite defects. Paths show where the test was
+//! waiting. Candidates are possible causes. The table in `docs/src/causes.md` lists the same ranking.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -37,12 +38,12 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
     if proofs.is_empty() && !has_request && evidence.returned.is_none() {
-        // A linked tool that has exited may simply have finished its work, so blame it only if nothing else explains
-        // the failure.
+        // A linked peer that exited without crashing may be a tool that has finished its work. Blame it only if nothing
+        // else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
-    // If a path leads to a proof, show only that path. Other open requests may be subscriptions, which stay open by
-    // design.
+    // If the test was waiting for a thread or task that appears in a proof, show only that path. Other open requests
+    // may be subscriptions, which stay open by design.
     let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
     let mut unrelated = Vec::new();
     if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
@@ -60,8 +61,8 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));
     if has_crash || !symptom.has_waited {
-        // Demote these findings to asides. Unless the test timed out, an open request may be a subscription, and
-        // contention does not explain a wrong result.
+        // After a crash, or if the test did not time out, list open requests and candidates at most as possibly
+        // unrelated findings. An open request may be a subscription, and contention does not explain a wrong result.
         let requests = paths.drain(..).filter(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
@@ -85,14 +86,14 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, exits, panics, hang, .. } = evidence;
     let crashes = exits.iter().filter(|exit| exit.relation == Relation::Linked && exit.is_crash);
     let mut all: Vec<_> = crashes.map(|exit| of_exit(evidence, exit)).collect();
-    // A stopped node counts only if the test timed out, because a test may stop a node on purpose to see how the others
-    // react.
+    // A suspended node counts only if the test timed out. A test may suspend a node on purpose, to see how the other
+    // nodes react.
     all.extend(hang.stopped.iter().filter(|_| symptom.has_waited).cloned().map(Finding::Stopped));
     let mut cycles: Vec<_> = hang.cycles.iter().filter(|cycle| is_deadlock(cycle, symptom.has_waited)).collect();
     cycles.sort_by_key(|cycle| !cycle.holds_up_request);
     all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
-    // A stalled thread or task that waits for a deadlock or for another stall is only a consequence. Drop the former
-    // kind, and sort the latter kind last.
+    // A stall is a thread or task that spins or blocks its runtime. A stall may be only a consequence of another
+    // defect. Drop the stalls that wait for a deadlock. Put the stalls that wait for another stall last.
     let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
     let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
     let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
@@ -141,8 +142,8 @@ fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
     cycle
 }
 
-/// Whether a request or a call leads to the node on which `stall` occurs. Only nodes are compared, because a blocked
-/// runtime does not even start to handle the request.
+/// Whether a request or a call is waiting, directly or indirectly, for the node on which `stall` occurs. This compares
+/// nodes rather than tasks, because a blocked runtime never starts a task for the request.
 fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
     let Some(Party { node, .. }) = stall.parties.first() else { return false };
     let reaches = |chain: &Chain| {
@@ -176,23 +177,24 @@ fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     Finding::Panic(Panic { status: Some(exit.status.clone()), ..(*first).clone() })
 }
 
-/// Returns what the test was waiting for, in this order: the call that its failure message mentions, requests, and
-/// other calls. Without a call, the test's own source location is listed.
+/// Returns what the test was waiting for. The open requests come first, followed by the most relevant remote call. If
+/// the failure message mentions that call, it comes before the requests. If there is no call, the test's own source
+/// location is included instead.
 fn paths(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, hang, .. } = evidence;
-    // Ignore casts, because nobody waits for them, unless the test failed at a barrier.
+    // Nobody waits for a function that a cast started. Include such functions only if the test failed at a barrier.
     let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
     calls.sort_by_key(|call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
-    // Drop a request without a wait chain if its node runs a call: the request may be the connection that carries the
-    // call.
+    // Drop a request that has no wait chain if its node is running a remote call. What looks like a request may be just
+    // the connection that carries the call.
     let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
     let requests = hang.requests.iter().filter(|it| !it.chain.parties.is_empty() || !is_call(&it.node));
     let mut all: Vec<Finding> = requests.cloned().map(Finding::Request).collect();
     if let Some(call) = calls.first() {
         all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
     }
-    // Rank the test's own location before a request that is only inferred from the server side. List the location in
-    // any case, because any request may be a subscription.
+    // Always list the test's own location, because any request may be just a subscription. Put the location first,
+    // unless the first request was seen on the client side and not merely inferred from the server side.
     if calls.is_empty() {
         let is_seen = |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
         let at = usize::from(all.first().is_some_and(is_seen));
@@ -228,7 +230,7 @@ fn events<'a>(evidence: &Evidence, shown: impl Iterator<Item = &'a Counted> + Cl
     panics.chain(unlinked.filter(|exit| !is_shown(exit))).collect()
 }
 
-/// Merges equal findings into the first of them, which records the nodes of the others.
+/// Merges equal findings. The first one is kept, and the nodes of its duplicates are added to it.
 fn counted(findings: Vec<Finding>) -> Vec<Counted> {
     let mut all: Vec<Counted> = Vec::new();
     for finding in findings {

@@ -1,4 +1,4 @@
-//! How to run a failed test again with the schedule in its bundle.
+//! How to rerun a failed test with the fault schedule that is saved in its bundle.
 
 #[cfg(feature = "harness")]
 use std::path::Path;

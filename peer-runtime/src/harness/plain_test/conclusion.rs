@@ -17,7 +17,7 @@ pub(super) struct Facts {
 pub(crate) struct Run {
     /// Whether libtest has failed at least one test.
     pub(crate) has_failed: bool,
-    /// Whether at least one test has shown a sign of failure, which would explain a failed run.
+    /// Whether at least one test has shown a sign of failure. If the run failed, that test is assumed to be the reason.
     pub(crate) is_explained: bool,
 }
 
@@ -27,7 +27,8 @@ pub(super) enum Conclusion {
     Failed,
     /// The test is not known to have failed, but one of its peers crashed.
     Crashed,
-    /// The run failed for an unknown reason, and this test may have returned the error. Its directory is kept.
+    /// The run failed for an unknown reason. This test may have failed it by returning an error, so the test's
+    /// directory is kept.
     Unknown,
 }
 

@@ -12,12 +12,12 @@ use crate::harness::outcome::{AttemptOutcome, Problem};
 use crate::harness::report::{self, PlainReport};
 use crate::scope::Scope;
 
-/// The maximum total size, in bytes, of the directories that are kept until process exit for tests without a sign of
-/// failure. A directory that does not fit is removed at once.
+/// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
+/// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
 const UNDECIDED_BYTES: u64 = 256 << 20;
 
-/// If more than this many tests have an unknown verdict, a single note names their parent directory instead of each
-/// test's directory.
+/// The maximum number of tests with an unknown verdict whose directories are listed one by one. With more such tests, a
+/// single note names the parent directory.
 const NAMED: usize = 3;
 
 pub(super) struct Ended {
@@ -45,12 +45,14 @@ static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 
 pub(super) fn add(mut test: Ended) {
     let scope = test.scope.clone();
     let may_get_report = test.is_alone || test.outcome.problem.is_some() || test.crash.is_some();
-    // A test that used other hosts keeps its peers, because only they know their directories on those hosts.
+    // If the test used other hosts, keep the records of its peers. Only those records contain the peers' directories on
+    // the other hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
         return WAITING.lock().tests.push(test);
     }
     test.outcome = AttemptOutcome::default();
-    // Reading the output for the last time frees it. Do not free it while peers that outlive the test still add to it.
+    // The second argument frees the output after reading it. Do not free the output if a peer outlives the test,
+    // because that peer may still print.
     let output = scope.output(&[], !scope.is_needed());
     if !test.seems_failed() {
         outputs::add(scope.name(), &output);
@@ -87,7 +89,8 @@ pub(crate) fn any_seems_failed() -> bool {
     WAITING.lock().tests.iter().any(Ended::seems_failed)
 }
 
-/// Prints the missing reports, and keeps or removes the evidence of each test. Returns whether a crash fails the run.
+/// Prints the reports that have not been printed yet, and keeps or removes the evidence of each test. Returns whether a
+/// crash fails the run.
 pub(crate) fn conclude(run: Run) -> bool {
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let has_crash = tests.iter().any(|test| test.crash.is_some());
@@ -144,8 +147,8 @@ impl Ended {
             Some(crash) if conclusion == Conclusion::Crashed => {
                 outcome = evidence::with_problem(&scope, outcome, crash)
             }
-            // Mention the crash separately: libtest may have hidden the panic report, and the crash may have happened
-            // after that report.
+            // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
+            // crash may also have happened after that report was written.
             Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
                 let error = BodyError::other("see libtest's output for the reason".to_owned());

@@ -1,5 +1,5 @@
-//! Collects the outcome of a plain test. As for a `#[peer_test]`, there are two steps: a snapshot at the failure, and a
-//! diagnosis when the failure is reported.
+//! Collects the outcome of a plain test in the same two steps as for a `#[peer_test]`. A snapshot is taken when the
+//! test fails. The diagnosis follows when the failure is reported.
 
 use peer_base::util::io_thread;
 
@@ -11,8 +11,8 @@ use crate::scope::{self, Scope};
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
     if problem.is_some() {
-        // Wait for crashes that are in progress. A `#[peer_test]` is diagnosed after its scope has ended, but this
-        // report cannot wait that long.
+        // Wait for peers that are in the middle of crashing. A `#[peer_test]` does not need this here, because it is
+        // diagnosed after its scope has ended. A plain test must be reported earlier.
         scope::settle_fully(scope);
         io_thread::handle().block_on(scope.finish_crashes());
     }

@@ -1,5 +1,5 @@
-//! Keeps the peer output of plain tests that show no sign of failure, because one of these tests may have returned an
-//! error.
+//! Keeps the peer output of plain tests that show no sign of failure. Such a test may still have failed, by returning
+//! an error that this library cannot see.
 
 use std::fmt::Write;
 

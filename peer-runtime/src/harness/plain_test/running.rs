@@ -34,7 +34,8 @@ pub(super) struct PlainTest {
     pid: u32,
 }
 
-/// The state through which a peer with `PeerDown::Crash` ends the test's scope when the peer goes down.
+/// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash` goes down, the listener
+/// uses this state to end the test's scope.
 #[derive(Default)]
 struct Link {
     /// The test's scope. `None` once the test has ended.
@@ -87,8 +88,8 @@ impl PlainTest {
     }
 }
 
-/// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be stopped, but its waits
-/// fail once the scope has ended.
+/// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be stopped. But once the
+/// scope has ended, the operations that the thread is waiting for fail.
 fn take_down(link: &Mutex<Link>, test: &str, report: String) {
     report::live_sink().note(test, Note::Problem(format!("a linked peer went down, so the run fails: {report}")));
     ending::fail_run();
@@ -102,15 +103,16 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
 impl Drop for PlainTest {
     fn drop(&mut self) {
         if self.pid != std::process::id() {
-            // In a forked child, leak the watch: dropping it would acquire a lock of the I/O thread, which does not
-            // exist here.
+            // In a forked child, leak the `Watch`. Dropping it would acquire a lock that the I/O thread uses, and that
+            // thread does not exist in the child.
             let _leaked = std::mem::ManuallyDrop::new(self.watch.take());
             return;
         }
         ending::plain_test_ended(&self.scope);
         let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
         let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
-        // Finish on a new thread: tokio needs thread-locals, and this thread's may already have been destroyed.
+        // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
+        // destroyed.
         threads::run_apart("peer-test-end", move || ended::add(end(scope, &link, reports, problem)));
     }
 }

@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use crate::harness::declare::is_test_executable;
 use crate::os::functions::{Functions, callers};
 
-/// The symbol of the function through which libtest calls every test, in both mangling schemes. The function is never
-/// inlined, because it marks the end of short backtraces.
+/// The symbol of the function through which libtest calls every test, in both name mangling schemes. The function is
+/// never inlined, because the standard library uses its frame to shorten backtraces.
 const CALLERS: [&str; 2] = ["4test28___rust_begin_short_backtrace", "4test28__rust_begin_short_backtrace"];
 
 /// The addresses of the libtest function that calls tests. `None` if the executable has no symbols.

@@ -7,7 +7,8 @@ use super::tree::{Branch, Item};
 use crate::harness::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 use crate::scope::Nodes;
 
-/// Returns an error message for each mistake in the declarations. `suite` must be the plan that contains all tests.
+/// Returns an error message for each mistake in the declarations. `suite` must contain all tests, without any filter
+/// applied.
 pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     let mut problems = Vec::new();
     check_places(&mut problems);

@@ -1,10 +1,10 @@
-//! Random orders. A seed gives the same order in every release of this crate.
+//! Shuffles tests and groups. A seed gives the same order in every release of this crate.
 
-/// Shuffles the items of one round of the group `name`; seed, name and round decide the order.
+/// Shuffles the items of the group `name` for one round. The order depends only on `seed`, `name` and `round`.
 pub(crate) fn shuffled<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
     let mut state = fnv1a(seed, name, round);
-    // A Fisher-Yates shuffle. It is implemented here because a library could change its algorithm, and with it the
-    // order.
+    // A Fisher-Yates shuffle. It is implemented here because a dependency could change its algorithm, which would
+    // change the order for a given seed.
     for last in (1..items.len()).rev() {
         let at = split_mix(&mut state) % (last as u64 + 1);
         items.swap(last, at as usize);

@@ -1,10 +1,10 @@
-//! The plan as a tree: the groups with their hooks and tests, in source order.
+//! The tree of groups, with their hooks and tests, in source order.
 
 use peer_node::protocol::registry::SourceLocation;
 
 use crate::harness::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 
-/// A group and everything in it. The outermost group is the suite, and so the whole plan.
+/// A group and everything in it. The root of the tree is the suite, which contains everything that will run.
 pub(crate) struct Branch {
     pub(crate) group: &'static Group,
     pub(crate) init: Option<&'static Hook>,
@@ -79,12 +79,13 @@ impl Branch {
         self.group.module.split_once("::").map_or(self.group.module, |(_, module)| module)
     }
 
-    /// The hook under whose name reports list the group's peers and problems: the init hook, or else the end hook.
+    /// The init hook, or the end hook if there is no init hook. Reports list the group's peers and problems under the
+    /// name of this hook.
     pub(crate) fn owner(&self) -> Option<&'static Hook> {
         self.init.or(self.end)
     }
 
-    /// Whether `holds` is true for this group or for a group in it.
+    /// Whether the predicate `holds` is true for this group or for any group nested in it.
     pub(crate) fn any(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
         holds(self) || self.items.iter().any(|item| matches!(item, Item::Group(inner) if inner.any(holds)))
     }
@@ -104,7 +105,7 @@ impl Item {
     }
 }
 
-/// How many tests run before this one in the outermost sequence around it. Ignored tests do not count.
+/// How many tests run before `test` in the outermost `sequence` group that contains it. Ignored tests do not count.
 pub(crate) fn before_in_sequence(test: &Test) -> usize {
     let Some(sequence) = around(test).into_iter().find(|group| group.sequence) else { return 0 };
     let before = declare::tests().into_iter().take_while(|other| !std::ptr::eq(*other, test));

@@ -9,8 +9,8 @@ pub(crate) fn weight(test: &Test) -> u32 {
     if test.exclusive { slots::ALONE } else { test.weight.unwrap_or(test.nodes).max(1) }
 }
 
-/// How many slots a group reserves for itself and everything in it, in a run that has `capacity` slots. Nested groups
-/// run one after the other, so only the heaviest one counts.
+/// How many slots a group reserves for itself and its contents. `capacity` is the number of slots of the run. Nested
+/// groups run one after the other, so only the largest of their reservations counts.
 pub(crate) fn reservation(branch: &Branch, runs_ignored: bool, capacity: u32) -> u32 {
     let own = branch.group.weight.unwrap_or(0);
     let capacity = capacity.saturating_sub(own);

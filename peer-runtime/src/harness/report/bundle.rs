@@ -1,4 +1,5 @@
-//! Turns each failed attempt into a bundle, and lists all results in the index of the run.
+//! Writes a bundle, which is a directory of evidence, for each failed attempt. Also lists all results in the index of
+//! the run.
 
 mod node_facts;
 mod summary;
@@ -46,8 +47,8 @@ impl Bundles {
         pages.push(result.details.bundle);
     }
 
-    /// Renders a result, with the bundle pages of its attempts. If the last attempt failed, writes that attempt's
-    /// bundle first.
+    /// Renders a result, including the paths of the HTML pages in its attempts' bundles. If the last attempt failed,
+    /// writes that attempt's bundle first.
     pub(super) fn rendered<'a>(&mut self, finished: &'a Finished) -> Rendered<'a> {
         let mut result = Rendered::of(finished);
         let pages = self.retried.remove(&finished.name).unwrap_or_default();
@@ -90,8 +91,8 @@ pub(super) fn of_exit(why: &str) {
 fn record(result: &mut Rendered<'_>, is_retried: bool) -> Vec<String> {
     let finished = result.finished;
     let fails = finished.verdict.fails();
-    // Libtest and nextest do not tell this crate about ignored tests, so for consistency the index omits them under
-    // every runner.
+    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index omits ignored tests
+    // under every runner.
     let is_ignored = finished.attempts.is_empty() && finished.test.is_some_and(|test| test.ignore.is_some());
     if !bundle::is_wanted() || is_ignored || finished.test.is_none() && !fails {
         return Vec::new();
@@ -131,7 +132,8 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         headline: &Palette::Plain.sanitize(&headline),
         page: result.details.bundle.as_deref(),
     };
-    // Report the error only for an attempt with a bundle. Any other attempt is merely missing from the totals.
+    // Report the error only if the attempt has a bundle. For any other attempt, the error only makes the totals in the
+    // index incomplete.
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
         problems.push(format!("cannot add the result to the run's index: {error}"));
     }

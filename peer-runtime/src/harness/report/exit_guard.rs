@@ -31,7 +31,8 @@ static SINK: OnceLock<EventSink> = OnceLock::new();
 static ENDED: AtomicI32 = AtomicI32::new(RUNNING);
 const RUNNING: c_int = -1;
 
-/// Guards a run until [`end`](Self::end). Until then, `exit` prints the results so far and fails the run.
+/// Guards a run until [`end`](Self::end) is called. While the run is guarded, a call of `exit` prints the results so
+/// far and fails the run.
 #[cfg(feature = "harness")]
 #[derive(Debug)]
 pub(crate) struct ExitGuard(());
@@ -51,7 +52,8 @@ impl ExitGuard {
     }
 }
 
-/// Installs the exit handler, which guards this process whenever tests are running in it. Further calls do nothing.
+/// Installs the exit handler. The handler fails the run if `exit` is called while tests are running. Further calls of
+/// this function do nothing.
 pub(crate) fn arm() {
     if GUARDED.swap(std::process::id(), Ordering::SeqCst) == 0 {
         os::at_exit_with(on_exit);

@@ -30,7 +30,8 @@ pub(super) struct JUnit {
 }
 
 impl JUnit {
-    /// Creates the report file. Until the final report replaces it, the file says that the run has not finished.
+    /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
+    /// the placeholder.
     pub(super) fn create(path: &Path) -> Result<Self, String> {
         let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
         // The path is made absolute, because a test may change the current directory.
@@ -76,7 +77,8 @@ impl JUnit {
     fn add(&mut self, result: &Rendered<'_>) {
         let finished = result.finished;
         let name = self.case_name(result);
-        // Jenkins' schema allows properties only for suites, so the name of each property begins with that of its test.
+        // Jenkins' schema allows properties only on suites. So each property is added to the suite, with the test's
+        // name as a prefix.
         let mut add = |what: &str, value: &str| {
             self.suite.add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
         };
@@ -177,7 +179,7 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
     status
 }
 
-/// JUnit's kind and type of a failure. A failure that the test did not cause is an error.
+/// Returns JUnit's kind and type for a failure. If the test did not cause the failure, the kind is `error`.
 fn failure(verdict: &Verdict) -> Option<(NonSuccessKind, &'static str)> {
     Some(match verdict {
         Verdict::Failed => (NonSuccessKind::Failure, "failed"),
@@ -190,8 +192,8 @@ fn failure(verdict: &Verdict) -> Option<(NonSuccessKind, &'static str)> {
     })
 }
 
-/// Replaces U+FFFE and U+FFFF, which XML does not allow. Quick-junit itself removes the other forbidden characters, and
-/// color codes.
+/// Replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate already removes color codes and the
+/// other forbidden characters.
 fn text(text: &str) -> XmlString {
     XmlString::new(text.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }

@@ -1,8 +1,8 @@
 //! The reports of one test under stock libtest and nextest.
 //!
-//! `stock.rs` creates a [`Libtest`] on the thread whose output libtest captures, and passes it every event of the run
-//! on that thread. After the last event, `RunFinished`, everything has been printed. If the test failed, `stock.rs`
-//! then panics, so that libtest records the failure.
+//! `stock.rs` creates a [`Libtest`] on the test's thread, because libtest captures the output of that thread. It passes
+//! every event of the run to the `Libtest` on the same thread. After the last event, `RunFinished`, everything has been
+//! printed. If the test failed, `stock.rs` then panics, so that libtest records the failure.
 
 use std::io::{self, IsTerminal};
 
@@ -23,22 +23,22 @@ fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
 }
 
-/// Chooses whether reports are colored. Libtest prints them on standard output, so use the conditions under which it
-/// colors its own output.
+/// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so this applies the
+/// same conditions as libtest does for its own colors.
 fn palette_of_reports() -> Palette {
     let is_refused = setting::text("NO_COLOR").is_some() || has_argument(&["--color=never", "never"]);
     let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
     Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
 }
 
-/// Prints the events of one test on the thread that calls it.
+/// Prints the events of one test. All printing happens on the calling thread.
 #[derive(Default)]
 pub(crate) struct Libtest {
     under_nextest: bool,
     /// The failure reason to print for nextest, if no panic message already shows it.
     headline: Option<String>,
-    /// Whether the run was interrupted. Reports then bypass libtest's capture, because the signal ends the process
-    /// before libtest prints captured output.
+    /// Whether the run was interrupted. If so, reports bypass libtest's capture. The signal ends the process before
+    /// libtest would print the captured output.
     is_interrupted: bool,
     #[cfg(feature = "harness")]
     bundles: super::bundle::Bundles,
@@ -129,8 +129,8 @@ impl Libtest {
         self.print(palette, &(cause + &result.details.text(palette)));
         let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
         match problem.map(Problem::innermost) {
-            // Nextest shows the last panic message, and includes an `Error:` line only if that line directly precedes
-            // the message.
+            // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
+            // line directly precedes the panic message. So repeat the panic's first line after the headline.
             Some(panic @ Problem::Panicked(_)) if has_first_cause => {
                 let (name, location) = (&finished.name, panic.location().unwrap_or_default());
                 self.headline = Some(format!("{}\nthread '{name}' panicked at {location}", result.headline));

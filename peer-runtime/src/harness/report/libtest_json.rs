@@ -13,7 +13,7 @@ use crate::harness::event::{Event, Summary, UnitKind};
 #[derive(Default)]
 pub(super) struct LibtestJson {
     started: BTreeSet<String>,
-    /// The results so far, in case a test ends the process.
+    /// The results so far. They are needed for the final event if a test calls `exit`.
     summary: Summary,
 }
 

@@ -6,7 +6,7 @@ use super::render::notes::Activity;
 use super::render::result::Rendered;
 use crate::harness::event::{Event, Running};
 
-/// An event of the run, or a message that the reporter thread made from one.
+/// An event of the run, or a message that the reporter thread derived from events.
 pub(super) enum Message<'a> {
     /// An event that is passed to the reporters unchanged.
     Event(&'a Event),

@@ -1,8 +1,8 @@
 //! Prints the line that nextest shows as the reason for a failure.
 //!
-//! Nextest uses the end of standard error as the reason. It starts at the last panic message, or else at the first line
-//! that begins with `Error: `. So these lines must be printed last. Under `peer::main!()`, panics are printed only as
-//! part of reports, so they also need an `Error: ` line.
+//! Nextest shows the end of standard error as the reason. That excerpt starts at the last panic message or, if there is
+//! none, at the first line that begins with `Error: `. The `Error: ` lines must therefore be printed last. Under
+//! `peer::main!()`, a panic is printed only inside a report, so a panic needs an `Error: ` line too.
 
 use super::message::Message;
 use super::render::notes::error_line;
@@ -18,7 +18,8 @@ pub(super) struct Nextest {
 impl Nextest {
     pub(super) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
         match message {
-            // Collect only failures. A test that was skipped because a hook failed adds nothing to the hook's headline.
+            // Collect only failures. If a test was skipped because a hook failed, the hook's own headline already gives
+            // the reason.
             Message::Result(result) if result.finished.verdict.fails() => self.headlines.push(result.headline.clone()),
             Message::Result(result) => uncaptured::announce(result),
             Message::Exit(why) => {

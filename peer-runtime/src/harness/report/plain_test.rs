@@ -1,5 +1,5 @@
-//! The report of a plain test. It is written when the test seems to fail, but added to the run's index only once the
-//! run is known to have failed.
+//! The report of a plain test. The report is written as soon as the test seems to fail. It is added to the run's index
+//! later, once the run is known to have failed.
 
 use std::path::PathBuf;
 
@@ -64,8 +64,8 @@ impl PlainReport {
         }
         let attempt = self.finished.decisive();
         match attempt.and_then(|attempt| attempt.problem.as_ref()) {
-            // Nextest shows the last panic message, and includes an `Error:` line only if that line directly precedes
-            // the message.
+            // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
+            // line directly precedes the panic message. So repeat the panic's first line after the headline.
             Some(panic @ Problem::Panicked(_)) if attempt.is_some_and(|attempt| attempt.first_cause.is_some()) => {
                 let (name, location) = (&self.finished.name, panic.location().unwrap_or_default());
                 plain::print(&notes::error_line(&format!(

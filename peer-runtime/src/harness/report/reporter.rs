@@ -1,4 +1,4 @@
-//! The thread that owns all reporters of a run. Only this thread blocks if standard output is read slowly.
+//! The thread that owns all reporters of a run. If the reader of standard output is slow, only this thread blocks.
 
 use std::thread::{self, JoinHandle};
 
@@ -167,7 +167,8 @@ impl Reporter {
         if let Some(junit) = &mut self.junit {
             junit.receive(message, terminal);
         }
-        // Print for nextest last, because it treats everything after the first `Error:` line as the failure reason.
+        // Run the nextest reporter last, because nextest treats everything after the first `Error:` line as the failure
+        // reason.
         if let Some(nextest) = &mut self.nextest {
             nextest.receive(message, terminal);
         }

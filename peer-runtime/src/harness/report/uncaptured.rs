@@ -1,5 +1,5 @@
-//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count such tests as
-//! passed, and hide their output.
+//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count the affected
+//! tests as passed, and hide their output.
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};

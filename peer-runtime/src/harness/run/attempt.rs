@@ -1,4 +1,4 @@
-//! Runs one attempt of a test: its hooks, its nodes and its body, within the time limit, and the cleanup.
+//! Runs one attempt of a test: calls its hooks, boots its nodes, runs its body within the time limit, and cleans up.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,14 +24,14 @@ use crate::scope::{Scope, Show};
 pub(super) struct Surroundings {
     /// The fixtures of the suite and the groups.
     pub(super) fixtures: Fixtures,
-    /// The groups that have hooks around each test, outermost first.
+    /// The enclosing groups that have an `init_per_testcase` or `end_per_testcase` hook, outermost first.
     pub(super) levels: Vec<Level>,
     /// The time limit of the test. It also covers the test's init hooks.
     pub(super) limit: Duration,
     /// The scopes of the suite and the groups. The test may use their peers.
     pub(super) outer: Vec<Scope>,
-    /// Whether the test must create a network, because an enclosing group has the argument `network` but no scope that
-    /// could own the network.
+    /// Whether the test must create its own network. This is the case if an enclosing group has the argument `network`,
+    /// but has no scope that could own the network.
     pub(super) needs_network: bool,
 }
 
@@ -46,8 +46,8 @@ pub(super) struct Level {
     pub(super) limit: Duration,
 }
 
-/// The fixtures that the `init_per_testcase` hooks returned, with one entry for each level whose init has passed.
-/// `None` once the harness has stopped waiting for the job.
+/// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each `Level` that has been
+/// initialized successfully. The whole list becomes `None` when the harness stops waiting for the test.
 type Passed = Arc<Mutex<Option<Vec<Option<Value>>>>>;
 
 /// Returns `fixtures` together with the fixtures that the `init_per_testcase` hooks returned.
@@ -113,7 +113,8 @@ pub(super) fn run(
         outcome.add_shared_output(&scope);
     }
     outcome.comments.splice(0..0, scope.comments());
-    // Do not report a skip as lost if the test was abandoned, because the test may have been about to skip.
+    // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
+    // test had continued.
     let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned)
         || matches!(outcome.problem, Some(Problem::End { after_skip: true, .. }));
     outcome.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
@@ -172,7 +173,8 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
     })
 }
 
-/// The cleanup after the body, while the peers still run: runs the hooks after the test, then drops its fixtures.
+/// The cleanup after the test body: runs the `end_per_testcase` hooks, then drops the test's fixtures. The peers are
+/// still running during this cleanup.
 struct Teardown<'a> {
     test: &'a Test,
     around: &'a Surroundings,
@@ -203,7 +205,8 @@ impl Teardown<'_> {
         }
     }
 
-    /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, so does a test that had passed.
+    /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, the test fails even if it had
+    /// passed.
     fn drop_fixtures(&mut self, passed: Vec<Option<Value>>) {
         let around = self.around;
         let last = passed.iter().rposition(Option::is_some).map(|last| &around.levels[last]);
@@ -231,7 +234,7 @@ impl Teardown<'_> {
         result.map(drop)
     }
 
-    /// Copies the files of the nodes if the test has failed, or is about to fail for an unnoticed crash.
+    /// Copies the files of the nodes if the test has failed, or if an unnoticed crash is about to fail it.
     fn keep_files_of_failure(&mut self) {
         let scope = self.worker.scope();
         if !self.passes() || !scope.incidents().judged(Verdict::Fails, self.test.crashes).is_empty() {
@@ -284,7 +287,8 @@ fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     }
 }
 
-/// Fails a test that otherwise passes if linked peers crashed unnoticed. The argument `crashes` can prevent that.
+/// Fails a passing test if a linked peer crashed and the test did not notice. The test's `crashes` argument can turn
+/// this off.
 fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     if test.crashes == Crashes::Ignore {
         // `crashes = "ignore"` also applies to the groups' nodes, which the test shares with other tests.
@@ -298,8 +302,8 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     }
 }
 
-/// Reports the caveats of a passing test. For a test that fails only because of a crash or a leak, lists the other
-/// crashes as comments.
+/// Reports the caveats of a passing test. If the test fails only because of an unnoticed crash or a leak, adds a
+/// comment for each crash that did not fail it.
 fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let passes = passes(test, outcome.problem.as_ref());
     if !passes && !matches!(outcome.problem, Some(Problem::UnnoticedCrash(_) | Problem::Leaked(_))) {
@@ -315,8 +319,8 @@ fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: 
     outcome.comments.extend(lines);
 }
 
-/// Handles leaked processes. With `leaks = "fail"`, they fail a test that otherwise passes. Otherwise each leak gets a
-/// note, unless the test failed, because a failed test's output already lists the leaks.
+/// Handles leaked processes. With `leaks = "fail"`, a leak fails a passing test. Otherwise each leak is reported in a
+/// note. A test that has already failed gets no notes, because its output lists the leaks.
 fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let leaks = scope.leaks();
     let passes = passes(test, outcome.problem.as_ref());
@@ -334,7 +338,8 @@ fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &
     }
 }
 
-/// If the test passes, adds a note for each node panic that did not lead to a crash and that no caller received.
+/// If the test passes, reports the node panics that would otherwise go unseen: those that caused no crash and were not
+/// returned to a caller.
 fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
         let lines = caveats::of_panics(scope, &outcome.peers);

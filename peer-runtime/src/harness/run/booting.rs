@@ -13,15 +13,15 @@ use crate::harness::outcome::Problem;
 use crate::origin::{AfterRestart, Handle, Peer};
 use crate::scope::{Nodes, Scope, ct_peer};
 
-/// A boot that has started.
+/// The future of a node's boot, which is already in progress.
 type Boot = Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>;
 
 /// The nodes of a test while they boot.
 pub(super) struct Booting {
     test: &'static Test,
     scope: Scope,
-    /// The boots in progress. `None` if some start options are closures: closures may block or panic, so they are
-    /// called later, on the test's thread.
+    /// The boots in progress. `None` if some start options are closures. A closure may block or panic, so the boots
+    /// then start later, on the test's thread.
     boots: Option<Result<Vec<Boot>, Problem>>,
 }
 
@@ -38,8 +38,8 @@ impl Booting {
         let mut left = &mut boots[..];
         while let Some((boot, later)) = left.split_first_mut() {
             let booted = poll_fn(|cx| {
-                // Also poll the later boots. A node of another release is spawned only when it is polled after its
-                // build, and the current node may be waiting for that node.
+                // Also poll the boots of the later nodes, because the current node may be waiting for one of them. A
+                // node that runs another release must be built first, and is spawned only by a poll after that build.
                 later.iter_mut().for_each(|boot| advance(boot, cx));
                 boot.as_mut().poll(cx)
             });
@@ -73,7 +73,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
             options = options.release(test.versions[member.rank() % test.versions.len()]);
         }
         let mut boot: Boot = Box::pin(ct_peer(&test.whole_path(), options));
-        // The first poll starts the boot. `nodes` polls it again, and waits for it.
+        // The first poll starts the boot. The method `nodes` later polls the boot to completion.
         advance(&mut boot, &mut Context::from_waker(Waker::noop()));
         Ok(boot)
     };

@@ -59,7 +59,7 @@ impl Cancel {
     }
 
     /// The time limit for a cleanup step that starts now, or `None` if the run is not interrupted. The limit is half of
-    /// the remaining grace period, so that the outer cleanup steps also get time.
+    /// the remaining grace period. This leaves time for the cleanup of the enclosing groups.
     pub(super) fn cleanup_limit(&self) -> Option<Duration> {
         let at = (*self.0.at.borrow())?;
         Some(timeouts::interrupt_grace(at))

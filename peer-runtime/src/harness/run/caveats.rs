@@ -1,4 +1,5 @@
-//! Caveats for a passing test: lines about crashes that did not fail the test, and about checks that tested nothing.
+//! Caveats are warnings about a passing test. They mention crashes that did not fail the test, and checks that tested
+//! nothing.
 
 use std::time::Instant;
 
@@ -13,8 +14,8 @@ const CRASHES: usize = 10;
 /// The maximum number of panics that are listed.
 const PANICS: usize = 5;
 
-/// Removes the crashes that do not fail the test from `scope`, and returns a line for each. `default` is the crash
-/// policy for peers that have no policy of their own.
+/// Returns a line for each crash that does not fail the test, and removes those crashes from `scope`. `default` is the
+/// crash policy for peers that have no policy of their own.
 pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
     let excused = "; the test learned of this exit only through a failed call or wait";
     let mut lines = Vec::new();
@@ -28,7 +29,7 @@ pub(crate) fn of_crashes(scope: &Scope, default: Crashes) -> Vec<String> {
     lines
 }
 
-/// Returns a line for each node panic that did not lead to a crash and that no caller received.
+/// Returns a line for each node panic that caused no crash and was not returned to a caller.
 pub(crate) fn of_panics(scope: &Scope, peers: &Peers) -> Vec<String> {
     let mut panics = scope.unknown_panics();
     panics.retain(|panic| !peers.own.iter().any(|peer| peer.crashed_between(&panic.node, panic.at, Instant::now())));

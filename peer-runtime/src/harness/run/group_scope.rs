@@ -19,7 +19,8 @@ use crate::scope::{Scope, Show};
 /// Why the scope of a group ends.
 const FINISHED: &str = "its group has finished";
 
-/// The scope that owns the peers which a group's init hook started, so that they run until the group ends.
+/// The scope of a group. It owns the peers that the group's init hook started, and keeps them running until the group
+/// ends.
 pub(super) struct GroupScope {
     worker: Worker,
     /// Whether the report of a failed hook has already mentioned the group's directory.
@@ -30,7 +31,7 @@ impl GroupScope {
     pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
         let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
         let worker = Worker::new(name, spec, show, cancel, outer, needs_network);
-        // Several tests may share these nodes, so their barriers do not wait for any test.
+        // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
         worker.scope().barriers().restrict_to_nodes();
         Self { worker, has_reported_directory: false }
     }
@@ -71,7 +72,7 @@ impl GroupScope {
         result.map(drop).map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
     }
 
-    /// Returns a failure if a linked peer went down while no init was running.
+    /// Returns a failure if a linked peer went down while the group's init hook was not running.
     pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
         let report = self.worker.take_crash()?;
         // Each crash is reported only once.
@@ -117,9 +118,10 @@ impl GroupScope {
         self.unnoticed_crash()
     }
 
-    /// Ends everything that the group owns. Keeps the group's directory unless `passed` is true. A thread that is still
-    /// blocked is recorded in `failed`, the outcome of a failed hook, or else in a note. Notes are sent to `sink` under
-    /// the name `owner`.
+    /// Ends everything that the group owns. Keeps the group's directory unless `passed` is true.
+    ///
+    /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still blocked, this is
+    /// recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to `sink` under the name `owner`.
     pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
         let scope = self.scope().clone();
         // Ignore the error: the tests themselves report the loss of the network switch.
@@ -159,8 +161,9 @@ pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
     Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Problem::Returned) }))
 }
 
-/// Creates a job that drops fixtures, which may panic. One fixture's `Drop` may need the runtime, while another's may
-/// block on a runtime of its own. So the job enters the runtime's handle, but runs outside `block_on`.
+/// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle, because a `Drop`
+/// implementation may need the runtime. The job runs outside `block_on`, because a `Drop` implementation may block on a
+/// runtime of its own.
 pub(super) fn drop_job(fixtures: Fixtures) -> Job {
     Box::new(move || {
         let runtime = tokio::runtime::Handle::current();

@@ -1,9 +1,9 @@
-//! Limits how many nodes run at once. Each node occupies one of this run's slots, and one of the slots that all runs of
-//! this user share.
+//! Limits how many nodes run at once. Each node needs a slot from each of two pools. One pool belongs to this run. The
+//! other pool is shared by all runs of the same user.
 //!
-//! No test or group waits for shared slots while it already holds some, so runs cannot deadlock. A group with a
-//! `weight` reserves the slots for itself and for everything nested in it in one step. Nested tests and groups acquire
-//! their slots only from that reservation.
+//! Runs cannot deadlock, because no test or group waits for shared slots while it already holds some. To ensure this, a
+//! group with a `weight` reserves the slots for itself and for all its contents in one step. Nested tests and groups
+//! acquire their slots only from that reservation.
 
 use std::sync::Arc;
 
@@ -41,8 +41,9 @@ impl Limiter {
         let limiter = Self::new(capacity, cancel, None);
         let shared = Arc::clone(&limiter.0);
         let subscription = cancel.subscribe(move || {
-            // Acquire the lock first. A thread that checked for an interrupt just before this one is then already
-            // waiting, and cannot miss the notification.
+            // Acquire the lock before notifying. Another thread may have checked for an interrupt just before the
+            // interrupt came. Once the lock is free, that thread is waiting on the condition variable, and cannot miss
+            // the notification.
             drop(shared.used.lock());
             shared.changed.notify_all();
             slots::cancel_all();
@@ -76,11 +77,11 @@ impl Limiter {
         Some(permit)
     }
 
-    /// Reserves `all` slots for a group and everything nested in it. The group itself uses `weight` of them. Returns a
-    /// limiter that grants the remaining slots to the nested tests and groups.
+    /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
+    /// them. Returns a limiter that grants the remaining slots to the nested tests and groups.
     pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Self> {
         let permit = self.acquire(all, on_wait)?;
-        // Leave at least one slot, so that the nested tests still run, one after the other, if slots are scarce.
+        // Leave at least one slot. Even if slots are scarce, the nested tests can then run one after the other.
         let capacity = permit.slots.saturating_sub(weight).max(1);
         Some(Self::new(capacity, &self.0.cancel, Some(permit)))
     }

@@ -34,7 +34,7 @@ impl<'a> Results<'a> {
         self.counted.lock().0.failed > 0
     }
 
-    /// Returns the summary of a run of this many tests.
+    /// Returns the summary of the run. `tests` is the number of tests in the run.
     pub(super) fn end(self, tests: usize, interrupted: bool, took: Duration) -> Summary {
         let (summary, with_result) = self.counted.into_inner();
         let not_started = if interrupted { tests.saturating_sub(with_result.len()) } else { 0 };
@@ -64,9 +64,11 @@ impl<'a> Results<'a> {
         because
     }
 
-    /// If an `init_per_testcase` hook failed, reports that as a separate result with all of the attempt's evidence.
-    /// `failed` says whether the test failed on an earlier attempt. If so, that failure determines the verdict, and
-    /// this attempt counts as skipped.
+    /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and moves all of the
+    /// attempt's evidence to that result.
+    ///
+    /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure determines the verdict,
+    /// and this attempt counts as skipped.
     pub(super) fn report_init(&self, outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
         match outcome.problem {
             Some(Problem::Init { hook, problem }) if !problem.is_skip() => {

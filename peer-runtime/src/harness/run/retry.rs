@@ -42,7 +42,8 @@ pub(super) fn run(
             attempts.last().map(|attempt| attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of));
         let verdict = match (Verdict::of_attempt(test, last.problem.as_ref()), failed_before) {
             (Verdict::Passed, Some(_)) => Verdict::Flaky { attempt: number },
-            // Neither a skip nor a failed init hides an earlier failure.
+            // If an earlier attempt failed, keep that failure even if the last attempt was skipped or its init hook
+            // failed.
             (verdict, Some(failed)) if verdict.is_skip() => failed,
             (verdict, _) => verdict,
         };

@@ -1,4 +1,5 @@
-//! Walks through a plan: starts tests when their slots are free, and runs the hooks around them.
+//! Walks through the tree of groups and tests. Starts each test when enough slots are free, and runs the hooks around
+//! the tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +27,7 @@ use crate::scope::{Scope, Show};
 /// The time limit of a test without a `timetrap` of its own.
 const TIMETRAP: Duration = Duration::from_secs(60);
 
-/// Runs a plan and sends its events to `sink`, the summary last.
+/// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
     super::nemesis::prepare();
     let started = Instant::now();
@@ -78,8 +79,8 @@ struct Context {
     limiter: Limiter,
     /// The current round and the number of rounds of the innermost repeated group.
     round: Option<(u32, u32)>,
-    /// One entry for each enclosing group that has a scope: the hook path under which the group is reported, and a flag
-    /// that is set when one of the group's linked peers goes down.
+    /// One entry for each enclosing group that has a scope. The string is the path of the hook under which the group is
+    /// reported. The flag is set when one of the group's linked peers goes down.
     owners: Vec<(String, Arc<AtomicBool>)>,
 }
 
@@ -108,7 +109,7 @@ impl Scheduler<'_> {
         self.options.fail_fast && self.results.has_failure()
     }
 
-    /// Whether any test of a group would run. Otherwise its hooks do not run either.
+    /// Whether any test of a group would run. If none would, the group's hooks do not run either.
     fn has_work(&self, branch: &Branch) -> bool {
         branch.tests().into_iter().any(|test| !self.is_ignored(test))
     }
@@ -136,7 +137,7 @@ impl Scheduler<'_> {
             if group.repeat.rounds > 1 {
                 context.round = Some((round, group.repeat.rounds));
             }
-            // `None` means that the run is interrupted: then nothing starts.
+            // `None` means that the run was interrupted or `--fail-fast` has stopped it, so no further round starts.
             let Some(limiter) = self.reserve(branch, &context.limiter) else { break };
             let tally = self.between(branch, &Context { limiter, ..context.clone() }, round);
             total.add(tally);
@@ -213,7 +214,8 @@ impl Scheduler<'_> {
         let crash = scope.unnoticed_crash();
         let crash_in_stop = scope.stop_peers();
         failures.extend(crash.or(crash_in_stop).map(|crash| (owner.to_owned(), crash)));
-        // Put the crash first, so that it is not the last failure: a blocked thread is reported with the last failure.
+        // Put the crash first. A thread that is still blocked is reported with the last failure in the list, and should
+        // not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
         tally.failed +=
             failures.iter().filter(|(_, failed)| !failed.problem.as_ref().is_some_and(Problem::is_skip)).count();
@@ -257,8 +259,8 @@ impl Scheduler<'_> {
         let (context, is_sequence) = (&context, branch.group.sequence);
         let tally = &Mutex::new(Tally::default());
         thread::scope(|threads| {
-            // The verdict for skipping the remaining items. It is set when a sequence has a failure, or when a peer of
-            // an init hook has crashed.
+            // If set, the remaining items are skipped with this verdict. It is set when an item of a sequence fails, or
+            // when a peer that an init hook started has crashed.
             let mut broken: Option<Verdict> = None;
             for item in self.order(branch, round) {
                 let permit = match item {
@@ -281,7 +283,8 @@ impl Scheduler<'_> {
                     (Item::Test(test), None, Some(permit)) => {
                         // Run the test on this thread if the following items would have to wait for it anyway.
                         let is_inline = is_sequence || permit.is_everything();
-                        // The permit is in an `Arc` because the closure is cloned, and a failed spawn drops its clone.
+                        // The closure is cloned so that it can still run on this thread if spawning fails. The `Arc`
+                        // lets both copies own the permit.
                         let permit = Arc::new(permit);
                         let run = move || {
                             let verdict = self.test(test, context);
@@ -350,7 +353,8 @@ impl Scheduler<'_> {
         items
     }
 
-    /// Runs all rounds of a test. Returns the first verdict that fails, or else the last one.
+    /// Runs all rounds of a test. Returns the verdict of the first round that failed, or of the last round if none
+    /// failed.
     fn test(&self, test: &'static Test, context: &Context) -> Verdict {
         let name = test.path();
         let _registered = running::register(&name);

@@ -1,9 +1,10 @@
-//! Counts the results of the direct children of a round.
+//! Counts the results of the tests and groups directly inside a group, for one round.
 
 use crate::harness::declare::Until;
 use crate::harness::outcome::Verdict;
 
-/// How many direct children of a round passed and failed. A nested group counts as one.
+/// How many of the tests and groups directly inside a group passed and failed in one round. A nested group counts as a
+/// single result.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Tally {
     pub(super) passed: usize,

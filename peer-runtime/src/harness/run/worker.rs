@@ -1,4 +1,5 @@
-//! A thread with a runtime and a scope, where tests and hooks run under a time limit and can be abandoned.
+//! A worker is a thread with a tokio runtime and a scope. It runs tests and hooks as jobs with a time limit. The
+//! harness can abandon a job, which means that it stops waiting for the job.
 
 use std::any::Any;
 use std::future::Future;
@@ -24,8 +25,8 @@ use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value, drive};
 use crate::harness::outcome::{PanicProblem, Peers, Problem};
 use crate::scope::{self, Scope, Show};
 
-/// How long an abandoned test, such as one that exceeded its timetrap, gets to drop the values that it owns. After this
-/// time, its end hooks run anyway.
+/// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
+/// timetrap, for example. After this time, its end hooks run anyway.
 const STOPPED_TEST: Duration = Duration::from_secs(1);
 /// How long to wait for a test's thread to exit after its scope has ended. After this time, the thread is abandoned.
 const BLOCKED_TEST: Duration = Duration::from_secs(10);
@@ -51,7 +52,7 @@ pub(super) enum Purpose {
     Cleanup,
 }
 
-/// The events that the waiting thread receives.
+/// The events for the thread that owns the `Worker` and waits for its jobs.
 enum WorkerEvent {
     Crashed(String),
     /// The job with this number has failed. The worker thread now inspects the nodes, and then sends `Done`.
@@ -69,7 +70,7 @@ struct Task {
     number: u64,
     job: Job,
     stop: Arc<Notify>,
-    /// Notified to ask the job at which source location it is waiting.
+    /// A notification asks the job to report the source location at which it is waiting.
     look: Arc<Notify>,
     is_last: bool,
     poller: Poller,
@@ -80,13 +81,13 @@ pub(super) struct Worker {
     scope: Scope,
     tasks: Option<mpsc::Sender<Task>>,
     inbox: mpsc::Receiver<WorkerEvent>,
-    /// Notified to stop the latest job.
+    /// A notification stops the latest job.
     stop: Arc<Notify>,
     look: Arc<Notify>,
     /// The worker thread. Set once the thread has started.
     thread: Arc<OnceLock<OwnThread>>,
-    /// The exit report of a linked peer that went down while the worker was idle, or was running a job that crashes do
-    /// not abandon.
+    /// The exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle, or was
+    /// running a job that continues after a crash.
     crash: Option<String>,
     has_crashed: Arc<AtomicBool>,
     released: bool,
@@ -201,7 +202,7 @@ impl Worker {
         self.stop = Arc::new(Notify::new());
         self.number += 1;
         let _watch = Peers::watch(&self.scope);
-        // Errors that a cleanup job receives do not count as seen by the test.
+        // If a cleanup job receives an error from a peer, that does not count as the test having noticed the error.
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
@@ -215,8 +216,8 @@ impl Worker {
             }
         };
         (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
-        // For an abandoned job, take the snapshot of the peers now, before the job is stopped and drops its pending
-        // calls.
+        // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its pending calls, which
+        // would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
             let place = if cfg!(stacks) && problem.is_timeout() { self.place() } else { None };
             let peers = Peers::after(&self.scope, Some(&problem));
@@ -259,8 +260,8 @@ impl Worker {
         let mut is_ending = false;
         loop {
             if is_ending {
-                // Lift the deadline: inspecting the nodes has its own time limits, and nothing that happens now is the
-                // job's fault.
+                // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
+                // inspection has its own time limits, and its duration must not count against the job.
                 deadline = Deadline::at(None);
             } else if let Some(grace) = self.cancel.cleanup_limit().filter(|grace| *grace < deadline.left())
                 && matches!(expired, Problem::TimedOut(_))
@@ -307,7 +308,8 @@ impl Worker {
             WorkerEvent::Released => (self.released, self.is_busy) = (true, false),
             WorkerEvent::Done(number, result, _) => {
                 self.is_busy &= number != self.number;
-                // The job may be an abandoned init. Dropping a user's value here could block or panic, so it is leaked.
+                // The result may hold the fixture of an abandoned init hook. Leak it, because dropping a user's value
+                // here could block or panic.
                 std::mem::forget(result);
             }
             WorkerEvent::Interrupted | WorkerEvent::Place(_) | WorkerEvent::Ending(_) => {}
@@ -331,8 +333,8 @@ impl Worker {
         std::mem::take(&mut self.peers)
     }
 
-    /// Takes the exit report of a linked peer that went down while the worker was idle, or was running a job that
-    /// crashes do not abandon.
+    /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle,
+    /// or was running a job that continues after a crash.
     pub(super) fn take_crash(&mut self) -> Option<String> {
         while let Ok(event) = self.inbox.try_recv() {
             self.note(event);
@@ -375,8 +377,8 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     scope.enter_for_good();
     scope::mark_thread_of_test();
     let _release = Release(events);
-    // Declared after `_release`, so that the queue is dropped first. Once the thread's exit has been reported, sending
-    // a task therefore fails.
+    // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
+    // guarantees that sending a task fails after that report.
     let queue = tasks;
     let own = scope.clone();
     // Redirect this thread to the test's network before building the runtime, so that the runtime's threads inherit the
@@ -400,8 +402,8 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
                 if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
-                    // Settle the scope here, because errors that the harness created itself have not triggered that
-                    // yet.
+                    // Read the peers' pending output, and wait briefly for peers that are exiting. This has not been
+                    // done yet if the harness itself created the error.
                     scope::settle(scope);
                 }
                 let problem =
@@ -412,8 +414,9 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 }
                 let peers = Box::new(Peers::after(scope, problem));
                 let _ = events.send(WorkerEvent::Done(number, result, peers));
-                // A current-thread runtime runs nothing without a job, so after the last job it can be dropped while
-                // the scope is ending. If the job was stopped, keep the runtime until the scope has ended.
+                // A current-thread runtime runs tasks only during a job. After the last job, it can therefore be
+                // dropped without waiting for the scope to end. If the job was stopped, keep the runtime until the
+                // scope has ended.
                 if is_last && !stopped && spec.flavor == Flavor::CurrentThread {
                     break;
                 }
@@ -422,8 +425,8 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
         }
         Err(error) => {
             if let Ok(Task { number, job, .. }) = queue.recv() {
-                // Drop the job, because its fixtures may hold resources that the next attempt needs, such as the
-                // descriptors that are lacking now.
+                // Drop the job, because its fixtures may hold resources that the next attempt needs. For example,
+                // building the runtime may have failed for lack of file descriptors.
                 drop(job);
                 let _ = events.send(WorkerEvent::Done(number, Err(Problem::NotRun(error.to_string())), Box::default()));
             }

@@ -23,8 +23,8 @@ impl Pressure {
     pub(super) fn of(limits: &Limits) -> Option<Self> {
         let descriptors = limits.descriptors.filter(|usage| usage.percent() >= NEAR);
         let near = limits.memory.iter().filter(|(_, usage)| usage.percent() >= NEAR);
-        // A full control group does not count against this node, because another process in the group may have filled
-        // it.
+        // The memory limit of a control group never counts as exhausted by this node, because another process in the
+        // group may have used the memory.
         let is_full = |(kind, usage): &(_, Usage)| *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL;
         let memory = near.max_by_key(|it| (is_full(it), it.1.percent()));
         let pressure = Self {

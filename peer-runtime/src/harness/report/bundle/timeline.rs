@@ -51,8 +51,8 @@ impl<'a> Event<'a> {
 impl<'a> Timeline<'a> {
     pub(super) fn of(result: &'a Rendered<'_>, last: &'a AttemptOutcome, nodes: &[Footprint]) -> Self {
         let since = last.peers.since.unwrap_or_else(Instant::now);
-        // Use the earliest time: a timeout gets its timestamp after the stacks were captured, whereas the snapshots
-        // were taken before that.
+        // Use the earliest of these times. The timestamp of a timeout is too late, because it is taken after the stacks
+        // have been captured. The snapshots of the peers are taken before the stacks.
         let failed_at = nodes.iter().map(|node| node.at).chain(last.failed_at).min();
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();
@@ -149,7 +149,7 @@ fn is_reported(at: &str, result: &Rendered<'_>, last: &AttemptOutcome) -> bool {
         || result.details.nodes.all().any(|(node, _)| node.crash.as_ref().is_some_and(|why| mentions(why, at)))
 }
 
-/// Returns the event for something that the test itself printed or tried.
+/// Returns the event for a line that the test itself printed, or for its attempts in `eventually`.
 fn of_test<'a>(entry: &'a LaneEntry, since: Instant, labels: &Labels) -> Event<'a> {
     let time = |at: &Instant| at.saturating_duration_since(since);
     match entry {

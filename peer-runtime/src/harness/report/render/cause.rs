@@ -54,7 +54,7 @@ impl Cause {
         let at = problem.location().map(|location| format!(" at {location}")).unwrap_or_default();
         match problem {
             Problem::Panicked(_) => Self::new(format!("test `{name}` panicked{at}"), &problem.to_string()),
-            // Say only that the run fails, because it is unknown whether libtest has passed the test.
+            // Say that the run fails, not that the test fails, because libtest may have counted the test as passed.
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
                 Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
             }

@@ -32,8 +32,9 @@ pub(crate) fn block(cause: &FirstCause) -> String {
         .into_iter()
         .filter(|(_, all)| !all.is_empty());
     let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
-    // State that the cause is unknown if there is no finding, or if the leading finding is a request, which a reader
-    // could mistake for blame. The location of a call or of the test needs no such remark.
+    // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
+    // because a reader could mistake that finding for the cause. The location of a call or of the test is not
+    // misleading in this way.
     if matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
@@ -49,7 +50,7 @@ pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
     cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
 }
 
-/// Renders the cause in one line. Returns `None` if there is no finding to put before the test's own failure.
+/// Renders the cause in one line. Returns `None` if there is no finding to show.
 pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
     if cause.class() != Class::Proof && cause.facts.has_exhausted().is_some() {
         return facts::lines(&cause.facts).into_iter().next();
@@ -145,8 +146,8 @@ fn runs(Call { node, function, place, .. }: &Call) -> String {
 }
 
 fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
-    // Prefer a function other than `main`: the function that a closure or an async block calls is more informative than
-    // the function that spawned it.
+    // Name the task after a function other than `main`, if possible. For a closure or an async block, the function that
+    // it calls says more than the function that spawned it.
     let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
     let function = frames.clone().find(|it| it.function != "main").or(frames.next());
     let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();

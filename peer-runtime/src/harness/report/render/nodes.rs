@@ -49,7 +49,7 @@ impl Described {
 /// by a cast.
 fn described(peer: &Snapshot, running: &[FunctionPlace]) -> Description {
     let mut running: Vec<_> = running.iter().filter(|(node, ..)| node == peer.name()).collect();
-    // Ignore the rank number that follows the function path in the name of a rank's call.
+    // The call that runs a rank is named `path (rank N)`. Compare only the path.
     let is_it = |call: &str, function: &str| call.split(' ').next() == Some(function);
     let mut description = peer.description_with_places(|call| {
         let at = running.iter().position(|(_, function, _)| is_it(call, function))?;

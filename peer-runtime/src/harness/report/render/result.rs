@@ -190,8 +190,8 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
 /// When an attempt failed, measured from its start. `None` if the failure was detected only after the attempt had
 /// ended.
 fn failed_at(attempt: &AttemptOutcome) -> Option<Duration> {
-    // Use the earliest time: a timeout gets its timestamp after the stacks were captured, whereas the snapshots were
-    // taken before that.
+    // Use the earliest of these times. The timestamp of a timeout is too late, because it is taken after the stacks
+    // have been captured. The snapshots of the peers are taken before the stacks.
     let Peers { since, own, of_groups, shared, .. } = &attempt.peers;
     let at = own.iter().chain(of_groups).chain(shared).map(Snapshot::at).fold(attempt.failed_at?, Instant::min);
     Some(at.saturating_duration_since((*since)?))
@@ -208,7 +208,8 @@ fn rerun(finished: &Finished, last: &AttemptOutcome) -> Option<String> {
     rerun::with_variables(&finished.name, ignored, last.seed)
 }
 
-/// Returns a remark if a test in a sequence ran without the tests before it, because that may be why it failed.
+/// If a test in a sequence ran without the tests before it, returns a sentence that says so, because that may be why
+/// the test failed. Otherwise returns an empty string.
 fn alone(finished: &Finished) -> String {
     let test = finished.test.filter(|_| runner::is_process_per_test());
     let which = match test.map_or(0, before_in_sequence) {

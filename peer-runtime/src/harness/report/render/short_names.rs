@@ -3,8 +3,8 @@
 use super::palette::Palette;
 use crate::diag::labels::Labels;
 
-/// If a short name consists of a word and a number, the maximum length of the word in characters. The end of a longer
-/// word is kept.
+/// The maximum length, in characters, of the word in a short name that consists of a word and a number. A longer word
+/// is cut at the front.
 const WORD: usize = 12;
 
 /// Pairs each node name with its short name. A node's position in the list determines its color.

@@ -117,7 +117,8 @@ fn title(cycle: &Cycle) -> String {
     let kind = member.kind();
     let kinds =
         if cycle.members.iter().all(|it| it.kind() == kind) { format!("{kind}s") } else { "threads and tasks".into() };
-    // Say "may have" if something other than a timer could end the cycle, and no request is known to be blocked by it.
+    // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if something other
+    // than a timer could end the cycle, and the cycle blocks no known request.
     let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request { "may have" } else { "has" };
     match (others, cycle.members.len(), member.state) {
         ([_, ..], ..) => format!("{first} {what} a deadlock with {}: their {kinds} wait for each other", list(others)),

@@ -1,4 +1,5 @@
-//! Runs an attempt as a nemesis trial, and reruns the test for each candidate schedule during shrinking.
+//! Records the faults that the nemesis injects during an attempt. To shrink a failing fault schedule, reruns the test
+//! with each candidate schedule.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
@@ -20,13 +21,15 @@ use crate::scope::Scope;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
-/// Starts tracking histories. Must be called before the first test or hook runs.
+/// Starts tracking the operation histories that tests record. Must be called before the first test or hook runs.
 pub(crate) fn prepare() {
     crate::nemesis::watch_histories();
 }
 
-/// Runs one attempt of `test`. If it fails, adds the nemesis's schedule to the outcome, and shrinks the schedule on
-/// request. `run` must run the test once, and call its argument with the new scope.
+/// Runs one attempt of `test`. If the attempt fails, adds the fault schedule to the outcome. Also shrinks the schedule
+/// if `PEER_SHRINK` asks for that.
+///
+/// `run` must run the test once. It receives a callback, which it must call with the scope of that test run.
 pub(crate) fn attempt(
     test: &Test,
     sink: &EventSink,
@@ -78,8 +81,9 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
             Err(error) => outcome.comments.push(format!("cannot save `{name}.bin`: {error}")),
         }
         if let Some((history::Verdict::Invalid(why), rows)) = history.checked() {
-            // The checker's explanation may quote a client's timeout. That is no reason to blame a node that happens to
-            // be waiting now, so keep only proofs.
+            // The history checker's explanation may quote a client's timeout, which makes the failure look like a
+            // timeout. That is no reason to blame a node that happens to be waiting now. So keep only the findings that
+            // prove a defect.
             if outcome.problem.as_ref().is_some_and(|problem| problem.to_string().contains(&why)) {
                 outcome.first_cause.take_if(|cause| cause.class() != Class::Proof);
                 outcome.first_cause.iter_mut().for_each(|cause| cause.paths.clear());
@@ -89,7 +93,8 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
     }
 }
 
-/// How many faults began before the wrong reply, or else before the failure.
+/// How many faults began before the reply that the history checker found to be wrong. If there is no such reply, all
+/// injected faults count.
 fn suspects(outcome: &AttemptOutcome, trial: &Trial) -> usize {
     let wrong = outcome.counterexample.iter().find(|row| row.kind == SpanKind::Wrong);
     trial.injected.lock().partition_point(|at| *at < wrong.map_or(Duration::MAX, |wrong| wrong.end))
@@ -114,8 +119,8 @@ fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
 struct Symptom {
     verdict: Verdict,
     location: Option<String>,
-    /// Whether the failure is a timeout. This separates a cluster that does not recover from a crash, because both fail
-    /// at the source location of the nemesis call.
+    /// Whether the failure is a timeout. A crash and a cluster that does not recover both fail the test at the call of
+    /// the nemesis. This field tells the two apart.
     is_timeout: bool,
     checks: Vec<Discriminant<history::Verdict>>,
 }
