@@ -105,7 +105,7 @@ impl OwnThread {
     }
 }
 
-/// A stand-in for the watch on the connections to the nodes of one test.
+/// A stand-in for the monitor that watches a test's connections to its nodes.
 #[derive(Debug)]
 pub struct Watch;
 

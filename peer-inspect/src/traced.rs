@@ -56,8 +56,8 @@ use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::util::timeouts::{Deadline, STOPPED};
 
-/// How long the origin may spend reading the tasks of all nodes after a test fails. The limit fits within the grace
-/// period of an interrupt.
+/// How long the origin may spend reading the tasks of all nodes after a test fails. This fits within the grace period
+/// that an interrupted test run gets.
 const TASK_SCAN: Duration = Duration::from_secs(6);
 
 /// The stacks of several nodes at one moment.
@@ -71,9 +71,11 @@ impl fmt::Debug for Stacks {
 }
 
 impl Stacks {
-    /// Samples the processes of these nodes. A node has a pid if it runs on this machine. If a node has no pid, or the
-    /// kernel refuses to trace it, `ask` is called with the node's name to get a copy that the node makes of itself.
-    /// A node is left out if `ask` returns `None` for it.
+    /// Samples the processes of these nodes. A node has a pid if it runs on this machine.
+    ///
+    /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In that case, `ask` is
+    /// called with the node's name, and should ask the node to copy its own stacks. The node is left out if `ask`
+    /// returns `None`.
     pub fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
@@ -93,8 +95,8 @@ impl Stacks {
         Self(Arc::new(Sampled::new(samples.collect())))
     }
 
-    /// Reads the tasks of the nodes, which must still be running, and follows their waits. The time budget is smaller
-    /// after an interrupt.
+    /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still be running. The time
+    /// budget is smaller if the test run was interrupted.
     pub fn inspect(&self, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
         self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN }, functions);
     }

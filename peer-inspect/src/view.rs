@@ -29,8 +29,8 @@ pub struct Stack {
     pub count: usize,
     /// Why these threads or tasks are suspects, such as `waits for a lock`. Empty if they are idle.
     pub evidence: Vec<&'static str>,
-    /// The function that the innermost user frame called, followed by the user frames, innermost first. Empty if these
-    /// threads or tasks run no user code.
+    /// The user code's stack frames, innermost first. They are preceded by the library function that the user code
+    /// called. Empty if these threads or tasks run no user code.
     pub frames: Vec<StackFrame>,
 }
 

@@ -1,5 +1,5 @@
-//! Converts the values of attribute arguments to fields of link-time table entries. An argument has the same meaning in
-//! every attribute.
+//! Converts attribute arguments to the fields of a test's or group's entry in its link-time table. An argument has the
+//! same meaning in every attribute.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

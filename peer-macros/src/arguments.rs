@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 
 use crate::errors::Errors;
 
-/// One parsed argument of an attribute. The attribute accepts its name, and no other argument has the same name.
+/// One parsed argument of an attribute. Its name has been checked: it is known to the attribute, and occurs only once.
 pub(crate) struct Argument {
     pub(crate) name: Ident,
     pub(crate) value: TokenStream,

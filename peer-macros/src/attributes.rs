@@ -11,8 +11,8 @@ use crate::path;
 /// The attributes of a test, sorted by where the generated code puts them.
 #[derive(Default)]
 pub(crate) struct Attributes {
-    /// Attributes for the `#[test]` function that stock libtest runs: documentation, `ignore`, `should_panic` and lint
-    /// levels.
+    /// Attributes for the generated `#[test]` function, which the default test harness runs: documentation, `ignore`,
+    /// `should_panic` and lint levels.
     pub(crate) test: Vec<TokenStream>,
     /// The `cfg` attributes, which go on all generated items.
     pub(crate) cfg: Vec<TokenStream>,
@@ -74,8 +74,8 @@ impl Attributes {
                 self.may_panic = true;
                 self.test.push(written);
             }
-            // Lint levels go on both generated functions. `expect` is excluded, because it could be unfulfilled on one
-            // of them.
+            // Lint levels go on both the `#[test]` function and the function with the test body. `#[expect]` does not,
+            // because its lint might fire in only one of the two.
             Some("allow" | "warn" | "deny") => {
                 self.test.push(written.clone());
                 self.body.push(written);

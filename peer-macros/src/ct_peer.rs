@@ -1,4 +1,5 @@
-//! `ct_peer!`, which starts a peer named after the enclosing function, and `ct_peer_name!`, which returns such a name.
+//! The macros `ct_peer!` and `ct_peer_name!`. The first starts a peer that is named after the enclosing function. The
+//! second only returns such a name.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
@@ -90,8 +91,8 @@ fn here() -> TokenStream {
     })
 }
 
-/// Wraps `expression` in a block with the import and any compile errors. The expression is kept even if there are
-/// errors, so that the compiler reports no follow-up errors.
+/// Wraps `expression` in a block that imports the `__private` module and contains any compile errors. The expression is
+/// kept even if there are errors, so that the compiler reports no follow-up errors.
 fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> TokenStream {
     let import = path::import(face);
     quote!({ #import #errors #expression })

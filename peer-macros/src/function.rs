@@ -9,7 +9,7 @@ use syn::{Attribute, FnArg, GenericParam, Pat, PatType, ReturnType, Safety, Sign
 use crate::errors::Errors;
 use crate::path;
 
-/// An annotated function, including its remaining attributes.
+/// A function that one of this crate's attributes is applied to, including its other attributes.
 pub(crate) struct Function {
     pub(crate) attributes: Vec<Attribute>,
     pub(crate) visibility: Visibility,
@@ -150,9 +150,9 @@ impl Function {
         }
     }
 
-    /// Generates the parts of a registration that depend on the function's parameters. `role` is an expression of type
-    /// `Role`, `outcome` is the path of the function that converts the result, and `future` is the type that `__run`
-    /// returns.
+    /// Generates the parts of a test's or hook's table entry that depend on the function's parameters. `role` is an
+    /// expression of type `Role`. `outcome` is the path of the function that converts the result. `future` is the type
+    /// that `__run` returns.
     ///
     /// Parameters and the return type keep their spans, so that compile errors point to them.
     pub(crate) fn registered(&self, role: &TokenStream, outcome: &TokenStream, future: &TokenStream) -> Registered {
@@ -186,7 +186,7 @@ impl Function {
     }
 }
 
-/// The parts of a test's or a hook's registration that depend on its parameters.
+/// The parts of a test's or hook's table entry that depend on its parameters.
 pub(crate) struct Registered {
     /// Constants that fail to compile if a parameter has the wrong type.
     pub(crate) checks: TokenStream,

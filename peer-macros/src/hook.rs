@@ -36,7 +36,8 @@ const OF_GROUPS: [(&str, &str); 4] = [
     ("end_per_testcase", "EndPerTestcase"),
 ];
 
-/// Generates hook entries for the async functions of a group that are named like a hook but carry no `peer` attribute.
+/// Generates hook entries for the functions of a group that are hooks by name alone. Such a function is async, is named
+/// like a hook, and has none of this library's attributes.
 pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Errors) -> TokenStream {
     let functions = Function::all_in(module);
     let is_plain = |function: &Function| {
@@ -44,7 +45,8 @@ pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Er
         function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
     };
     let mut entries = TokenStream::new();
-    // If a function carries the hook's attribute, a function that merely has the hook's name is a helper, not a hook.
+    // An explicit attribute takes precedence. If any function has the hook's attribute, another function with the
+    // hook's name is only a helper.
     for (name, moment) in OF_GROUPS.iter().filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
     {
         for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {

@@ -1,8 +1,8 @@
 //! The macros of the `peer` crate. Read their public documentation in `peer`, which re-exports them.
 //!
-//! On valid input, a macro emits the item, one registration, and one call into the private module of `peer`. On invalid
-//! input, it emits the unchanged item and all errors, each pointing to the offending token. The generated code contains
-//! types and constants that make the compiler do the remaining checks.
+//! On valid input, a macro emits the item, one entry in a link-time table, and one call into `peer::__private`. On
+//! invalid input, it emits the unchanged item and all errors, each pointing to the offending token. The generated code
+//! contains types and constants that make the compiler do the remaining checks.
 
 mod argument_values;
 mod arguments;

@@ -1,4 +1,5 @@
-//! The paths in generated code. Only this file spells the path of the private module.
+//! The paths in generated code. Only this file contains the path of `peer::__private`, the hidden module that generated
+//! code calls.
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
@@ -7,11 +8,12 @@ use syn::{LitStr, Path};
 use crate::arguments::Arguments;
 use crate::errors::Errors;
 
-/// The argument that gives the path of `peer`, for a package that does not depend on it directly.
+/// An example of the `crate` argument. It gives the path of the `peer` crate in a package that does not depend on that
+/// crate directly.
 pub(crate) const CRATE: &str = "crate = \"mylib::peer\"";
 
-/// Returns the name under which generated code refers to the private module of `peer`. That code must contain
-/// [`import`].
+/// Returns the alias under which generated code refers to `peer::__private`. The generated code must also contain the
+/// `use` item from [`import`].
 pub(crate) fn private() -> TokenStream {
     private_at(Span::call_site())
 }
@@ -32,13 +34,14 @@ pub(crate) fn private_of(face: &TokenStream) -> TokenStream {
     quote!(#face::__private)
 }
 
-/// Returns the path of `peer` in the package being compiled: the `crate` argument if given, and otherwise the name of
-/// the dependency, which may be renamed.
+/// Returns the path of the `peer` crate in the package being compiled. This is the `crate` argument if one is given.
+/// Otherwise it is the name of the dependency, which the package may have renamed.
 pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     path_of("peer", arguments, errors)
 }
 
-/// Like [`face`], for the package that has exported the macro: `peer` or `peer-node`.
+/// Like [`face`], but returns the path of `package`. That is the crate through which the user reached the macro: `peer`
+/// or `peer-node`.
 pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors) -> TokenStream {
     let library = package.replace('-', "_");
     if let Some(argument) = arguments.get("crate") {
@@ -72,8 +75,8 @@ pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
     (input.next().into_iter().collect(), input.collect())
 }
 
-/// Finds the name that this package gives `library`, in the arguments of rustc:
-/// `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
+/// Finds the name under which the package being compiled imports `library`. The name is taken from a rustc argument
+/// such as `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
 fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
     let mut names = externs.filter_map(|(name, file)| {
@@ -85,7 +88,8 @@ fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     names.next()
 }
 
-/// Generates the `SourceLocation` of a token. `line!` and `column!` report the span of their own tokens.
+/// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given that span, so they
+/// report its position.
 pub(crate) fn place_of(span: Span) -> TokenStream {
     let private = private_at(span);
     let (line, column) = written_at(span);
@@ -110,8 +114,8 @@ fn written_at(span: Span) -> (u32, u32) {
     (number(span.unwrap().line()), number(span.unwrap().column()))
 }
 
-/// Generates `#[cfg(test)]` for items that only tests need. The cases in `tests/ui` need these items but are not
-/// compiled as tests, so nothing is generated when trybuild passes `--cfg trybuild`.
+/// Generates `#[cfg(test)]` for items that only tests need. Generates nothing under `--cfg trybuild`, because the cases
+/// in `tests/ui` need these items but are not compiled as tests.
 pub(crate) fn in_tests() -> TokenStream {
     let is_case = std::env::args().any(|argument| argument == "trybuild");
     if is_case { TokenStream::new() } else { quote!(#[cfg(test)]) }

@@ -1,5 +1,5 @@
-//! `#[peer_group]` and the arguments of `peer::main!`. Each generates an entry in the group table: for the group, or
-//! for the whole test target.
+//! Expands `#[peer_group]` and the arguments of `peer::main!`. Both generate an entry in the table of groups. The entry
+//! for `peer::main!` applies to the whole test target.
 
 use proc_macro2::{Group, Ident, TokenStream};
 use quote::quote;

@@ -1,4 +1,5 @@
-//! `#[peer_test]`: a `#[test]` for stock libtest, and an entry in the table of tests for `peer::main!`.
+//! Expands `#[peer_test]`. It generates a `#[test]` function for the default test harness, and an entry in the table of
+//! tests that `peer::main!` runs.
 //!
 //! With `harness = false`, cargo passes `--cfg test` but not `--test`, so the compiler drops the `#[test]` function and
 //! keeps the table entry.
@@ -107,8 +108,8 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
     }
 }
 
-/// Whether the attribute generates several test cases from the function. Such an attribute must expand first, and each
-/// case then becomes a `#[peer_test]`.
+/// Whether the attribute generates several test cases from the function, as `#[rstest]` does. Such an attribute must
+/// expand before `#[peer_test]`, which is then applied to each case.
 fn makes_cases(attribute: &Attribute) -> bool {
     matches!(&*name_of(attribute), "rstest" | "test_case" | "test_matrix")
 }

@@ -79,8 +79,8 @@ fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
 /// the group.
 fn content(before: &[TokenTree], group: &Group) -> Option<TokenStream> {
     match before {
-        // Skip nested modules, which cannot see the import of the private module, and other macros, which may use their
-        // input as text.
+        // Skip nested modules, because they cannot see the import of `peer::__private`. Also skip the input of other
+        // macros, because they may use it as text.
         [.., TokenTree::Ident(word), TokenTree::Ident(_)] if word == "mod" => None,
         [.., TokenTree::Ident(word), _, TokenTree::Ident(_)] if word == "macro_rules" => None,
         [path @ .., TokenTree::Ident(name), TokenTree::Punct(bang)]

@@ -13,7 +13,7 @@ use crate::path;
 /// traits.
 const MOST_ARGUMENTS: usize = 12;
 
-/// `package` is the package that has exported the macro.
+/// Expands `#[remote]`. `package` is the crate through which the user reached the macro: `peer` or `peer-node`.
 pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let arguments = Arguments::read("#[remote]", arguments, &[path::CRATE, "erlang = \"mydb_admin\""], &mut errors);
@@ -32,8 +32,8 @@ pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -
     }
 }
 
-/// Rejects types for which the compiler's own error would be unclear. The compiler itself reports other invalid types
-/// as lacking serde's traits.
+/// Rejects argument and result types that would otherwise cause a confusing compile error. Other invalid types are left
+/// to the compiler, which reports that they lack serde's traits.
 fn check(function: &Function, errors: &mut Errors) {
     function.check(errors);
     if let Some(parameter) = function.parameters().nth(MOST_ARGUMENTS) {
@@ -150,8 +150,8 @@ fn tuple_of_arguments(function: &Function) -> TokenStream {
     tuple.into_token_stream()
 }
 
-/// Generates a `_` that lets the compiler infer the function's type. It has the span of the return type, because only
-/// the return type can still cause an error here.
+/// Generates the `_` placeholder for the function's type in a list of generic arguments. The placeholder gets the span
+/// of the return type, because only an invalid return type can cause an error there.
 fn inferred_function(function: &Function) -> TokenStream {
     let span = function.result().map_or(function.callee().span(), Spanned::span);
     quote_spanned!(span=> _)

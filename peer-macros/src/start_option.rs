@@ -21,13 +21,14 @@ pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
     quote_spanned!(key.span()=> .#key(#value))
 }
 
-/// Generates a statement that sets an option in `__options`. The closure computes the value from `__member`.
+/// Generates a statement that sets an option for one node. The statement applies the user's closure to the generated
+/// variable `__member`, and stores the result in `__options`.
 pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors) -> TokenStream {
     if closure.inputs.len() != 1 {
         errors.at(closure, format!("the closure receives one `&Member`: write `{key} = |node| ..`"));
     }
-    // Inline the closure's body, so that an `args` list in it can mix types, and so that a `?` in it fails the start of
-    // the node.
+    // Inline the closure's body instead of calling the closure. This lets an `args` list in the body mix types. It also
+    // makes a `?` in the body fail the start of the node.
     let (before, value) = match &*closure.body {
         body @ Expr::Block(block) => match &block.block.stmts[..] {
             [before @ .., Stmt::Expr(last, None)] => (before, last),

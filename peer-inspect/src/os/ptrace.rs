@@ -1,5 +1,5 @@
-//! Wrappers for the system calls of a tracing thread. Only the thread that attached may make these calls, and the
-//! traced threads are detached when it exits.
+//! Wrappers for the system calls of a tracing thread. Only the thread that attached may make these calls. When the
+//! tracing thread exits, the kernel detaches all threads that it traced.
 
 use std::io;
 use std::mem::zeroed;
@@ -11,7 +11,7 @@ use libc::{c_int, c_uint};
 use super::registers;
 use crate::os::crash_notice::FrameRegisters;
 
-/// The value that a stop at a system call reports instead of a signal number.
+/// The value that `waitpid` reports in place of a signal number when a thread stops at a system call.
 const AT_CALL: c_int = libc::SIGTRAP | 0x80;
 
 /// Why a traced thread has stopped.
@@ -80,7 +80,7 @@ pub(super) fn poll(tid: u32) -> Option<Waited> {
     wait_for(tid.cast_signed(), libc::WNOHANG).unwrap_or(Some(Waited::Gone(tid)))
 }
 
-/// Returns the current stop of a thread, even if a wait has already reported that stop.
+/// Returns the current stop of a thread, even if `waitpid` has already reported that stop.
 pub(super) fn current_stop(tid: u32) -> Option<Stop> {
     let info = signal_info(tid)?;
     // For a stop that delivers no signal, `si_code` holds the status that `waitpid` would report.
@@ -134,12 +134,12 @@ impl Stop {
         Some((snapshot.frame, snapshot.argument_of(libc::SYS_exit_group).is_some()))
     }
 
-    /// At [`StopCause::Exit`]: the status with which the thread ends.
+    /// Returns the thread's exit status. Valid only at a [`StopCause::Exit`] stop.
     pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
         Some(ExitStatus::from_raw(self.message()?.cast_signed()))
     }
 
-    /// At [`StopCause::Clone`]: the id of the new thread or process.
+    /// Returns the ptrace event message. At a [`StopCause::Clone`] stop, this is the id of the new thread or process.
     pub(super) fn message(&self) -> Option<u32> {
         let mut message: libc::c_ulong = 0;
         // SAFETY: `PTRACE_GETEVENTMSG` writes a `c_ulong`, which is the type of `message`.
@@ -173,7 +173,7 @@ fn signal_info(tid: u32) -> Option<libc::siginfo_t> {
 }
 
 /// # Safety
-/// If the request writes to `data`, that must be the address of a buffer of the right type.
+/// If the request writes to `data`, then `data` must be the address of a buffer of the right type.
 unsafe fn request(request: c_uint, tid: u32, data: usize) -> bool {
     // SAFETY: the caller guarantees that `data` is valid for the request.
     unsafe { libc::ptrace(request, tid, 0_usize, data) != -1 }

@@ -12,7 +12,7 @@ pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
     let all = read_all(tid)?;
     #[cfg(target_arch = "x86_64")]
     let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
-    // Before the stop, the kernel has restored the first argument of a system call that will be restarted.
+    // If a system call will be restarted, the kernel has already restored its first argument in `regs[0]`.
     #[cfg(target_arch = "aarch64")]
     let (frame, call) = ([all.pc, all.sp, all.regs[29], all.regs[30]], [all.regs[8], all.regs[0]]);
     Ok(Snapshot { frame, call })
@@ -43,8 +43,9 @@ impl Call {
 impl Call {
     /// Returns the system call number, or a negative value if the thread is not in a system call.
     pub(super) fn number(&self) -> i64 {
-        // The instruction `syscall` leaves its return address in `rcx`. The kernel changes `rip` when it prepares a restart or
-        // a handler, and `rax` then holds no result, although `orig_rax` still names the call.
+        // The `syscall` instruction saves its return address in `rcx`. If `rip` differs from `rcx`, the kernel has
+        // prepared a restart or a signal handler. In that case `rax` holds no result, although `orig_rax` still holds
+        // the system call number.
         if self.0.rip == self.0.rcx { self.0.orig_rax.cast_signed() } else { -1 }
     }
 
@@ -66,12 +67,12 @@ impl Call {
         Self(libc::user_regs_struct { rax: result.cast_unsigned(), ..self.0 })
     }
 
-    /// Returns the same call with its buffer advanced past the first `done` bytes.
+    /// Returns the registers for the same system call, with its buffer advanced past the first `done` bytes.
     pub(super) fn after(self, done: u64) -> Self {
         Self(libc::user_regs_struct { rsi: self.0.rsi + done, rdx: self.0.rdx - done, ..self.0 })
     }
 
-    /// Marks the thread as outside of a system call, so that no later stop changes the result.
+    /// Marks the thread as not being in a system call. This keeps a later stop from changing the system call's result.
     pub(super) fn finished(self) -> Self {
         Self(libc::user_regs_struct { orig_rax: u64::MAX, ..self.0 })
     }

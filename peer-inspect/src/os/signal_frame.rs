@@ -9,8 +9,8 @@ use crate::os::CRASH_SIGNALS;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::find;
 
-/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the segment registers of
-/// 64-bit code.
+/// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern consists of the saved
+/// segment registers, which have fixed values in 64-bit code.
 #[cfg(target_arch = "x86_64")]
 const MARK: (u64, usize) = (0x002b_0000_0000_0033, 184);
 /// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern is the header of the
@@ -40,7 +40,8 @@ pub(crate) struct SignalFrame {
     general: Vec<u8>,
     /// The signals that were blocked before the handler was called.
     blocked: u64,
-    /// The signal, if the frame shows it. The kernel stores its number only for a handler with `SA_SIGINFO`.
+    /// The signal number, if it can be determined from the frame. The kernel stores the number only for a handler with
+    /// `SA_SIGINFO`.
     signal: Option<c_int>,
 }
 
@@ -71,8 +72,8 @@ impl SignalFrame {
         const RESUME_FLAG: u64 = 1 << 16;
         let register = |at: c_int| word(bytes, 40 + 8 * at as usize);
         let (blocked, floats, info) = (word(bytes, 296)?, word(bytes, 224)?, Info::parse(bytes.get(304..)?)?);
-        // In a real frame, the floating-point registers follow directly. This rejects a copy made by a handler, whose
-        // pointer to them leads elsewhere.
+        // In a frame that the kernel wrote, `floats` points to the floating-point registers directly after the frame. A
+        // handler may have copied the frame elsewhere. Such a copy is rejected, because its pointer is not nearby.
         if register(REG_OLDMASK)? != blocked || floats.wrapping_sub(address) > 1024 {
             return None;
         }
@@ -151,7 +152,7 @@ fn alternate_stack(context: &[u8]) -> Option<Range<u64>> {
     Some(start..start.checked_add(word(context, 32)?)?)
 }
 
-/// Whether the code at `address` returns from a signal handler, in the process of thread `tid`.
+/// Whether the code at `address` is the `rt_sigreturn` trampoline. The code is read from the process of thread `tid`.
 pub(crate) fn returns_from_handler(tid: u32, address: u64) -> bool {
     let code = read_memory(tid, address, 16);
     RETURNS.iter().any(|expected| code.starts_with(expected))

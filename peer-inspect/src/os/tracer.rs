@@ -24,7 +24,7 @@ use peer_base::util::timeouts::READ;
 
 static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 
-/// The handle to a thread that traces a process. Tracing ends soon after it is dropped.
+/// The handle to a thread that traces a process. Tracing ends soon after the handle is dropped.
 pub(crate) struct Tracer {
     pid: u32,
     shared: Arc<TracerState>,
@@ -69,12 +69,12 @@ impl Tracer {
         *self.shared.facts.lock()
     }
 
-    /// Waits until the observer has seen the stops that have happened so far.
+    /// Waits until the `observe` callback has been called for all stops that have happened so far.
     pub(crate) fn catch_up(&self) {
         drop(self.halt(&[], Duration::ZERO));
     }
 
-    /// Returns `None` if the session has ended.
+    /// Asks the tracing thread to stop the threads `tids`. Returns `None` if tracing has ended.
     fn halt(&self, tids: &[u32], limit: Duration) -> Option<Halt> {
         let (request, answer) = HaltRequest::new(tids, limit);
         self.requests.send(request).ok()?;
@@ -83,9 +83,10 @@ impl Tracer {
     }
 }
 
-/// Stops threads of a process until the result is dropped, whether or not the process has a [`Tracer`]. Omits threads
-/// that have exited, threads that the kernel refuses to trace, and threads that do not stop within `limit` because they
-/// are waiting for a disk or a processor.
+/// Stops the threads `tids` until the result is dropped. This works whether or not the process has a [`Tracer`].
+///
+/// A thread is omitted if it has exited, if the kernel refuses to trace it, or if it does not stop within `limit`. A
+/// thread can be slow to stop while it waits for a disk or a processor.
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
     // The pid of an exited process may have been reused, so use the newest tracer with this pid.
     let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);

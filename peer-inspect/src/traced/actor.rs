@@ -9,16 +9,16 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 
-/// Counts a node's threads and tasks, including running ones, by their value of [`Actor::spawned`].
+/// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are counted too.
 pub(super) type Spawned = BTreeMap<u64, usize>;
 
-/// A participant in the wait-for graph: a thread that runs user code, one branch of a task, or a library future that
-/// carries requests over a connection.
+/// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task (such as an arm of a
+/// `select!`), or a library future that carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Actor {
     pub(super) is_thread: bool,
-    /// The function that the innermost user frame called, followed by the user frames, innermost first. Empty for a
-    /// library future.
+    /// The user code's stack frames, innermost first. They are preceded by the library function that the user code
+    /// called. Empty for a library future.
     pub(super) frames: Arc<[StackFrame]>,
     /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is no other wait.
     pub(super) waits: Vec<Wait>,
@@ -29,8 +29,8 @@ pub(super) struct Actor {
     pub(super) is_handler: bool,
     /// Whether the actor is a thread that is polling a task.
     pub(super) is_in_runtime: bool,
-    /// Identifies the code that was spawned. The value is the same in all processes that run one executable. It is 0
-    /// for runtime threads and for remote functions.
+    /// Identifies the function or future that the thread or task was spawned with. The value is the same in all
+    /// processes that run the same executable. It is 0 for runtime threads and for remote functions.
     pub(super) spawned: u64,
     pub(super) progress: Progress,
 }
@@ -72,7 +72,8 @@ pub(super) enum Holding {
     Sure(Resource),
     /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
-    /// A message queued in the actor's channel holds this address, for example as the sender for a reply.
+    /// The address of a resource inside a message that is queued in the actor's channel, such as the sender for a
+    /// reply.
     Queued(u64),
     /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
     Multiplexer(u64),
@@ -87,7 +88,8 @@ impl Actor {
         if self.is_thread { "thread" } else { "task" }
     }
 
-    /// Returns the most informative wait: the only one, or else the first that is contention for a resource.
+    /// Returns the most informative wait. If there are several waits, this is the first one that contends for a
+    /// resource, such as a lock.
     pub(super) fn wait(&self) -> Option<Wait> {
         match self.waits[..] {
             [only] => Some(only),
@@ -108,8 +110,8 @@ impl Actor {
         self.wait().is_some_and(|wait| wait.kind.is_contention())
     }
 
-    /// Returns whether the actor makes no progress and waits for something else while messages are queued in its
-    /// channel.
+    /// Returns whether the actor neglects its channel: messages are queued, but the actor waits for something else and
+    /// makes no progress.
     pub(super) fn leaves_messages(&self) -> bool {
         let has_unread = self.holds.iter().any(|held| matches!(held, Holding::UnreadMessages { .. }));
         has_unread && self.progress == Progress::None && !self.waits_for(WaitKind::Message)
@@ -129,7 +131,7 @@ impl Actor {
         }
     }
 
-    /// Converts the actor for a report. Returns `None` for a library future.
+    /// Converts the actor to a `Party`, which describes it in a report. Returns `None` for a library future.
     pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
         let trace = place::trace(&self.frames)?;
         Some(Party { node: node.clone(), is_thread: self.is_thread, trace, state: self.state(), link })

@@ -9,8 +9,8 @@ use crate::os::Inspected;
 /// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
 
-/// Nothing is copied if this process is within this many bytes of a memory limit. Otherwise a test's next allocation
-/// could fail, which aborts the process.
+/// The safety margin to this process's memory limits, in bytes. Nothing is copied if less memory is left, because a
+/// failed allocation in a test would abort the process.
 const SPARE: u64 = 4 * TOTAL;
 
 static USED: AtomicU64 = AtomicU64::new(0);

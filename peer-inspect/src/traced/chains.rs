@@ -6,7 +6,8 @@ use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
 use crate::hang::{Activity, Chain, Cycle, End, Link, Party};
 
-/// The maximum number of actors in a chain, and in an unordered list of actors.
+/// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
+/// possible holders.
 const LONGEST: usize = 12;
 const UNORDERED: usize = 4;
 
@@ -42,8 +43,8 @@ impl<'a> Chains<'a> {
         self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
     }
 
-    /// Converts actors to parties, omitting duplicates and parties that are already `known`. Returns at most
-    /// `UNORDERED` parties.
+    /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`. Returns at most
+    /// `UNORDERED` values.
     fn distinct(&self, actors: impl Iterator<Item = Id>, known: &[Party]) -> Vec<Party> {
         let mut seen = BTreeSet::new();
         let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
@@ -110,8 +111,8 @@ impl<'a> Chains<'a> {
         self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back))
     }
 
-    /// Chooses the holder at which the chain continues. A guessed holder is chosen only if other evidence supports the
-    /// guess.
+    /// Chooses the holder of the awaited resource, at which the chain continues. A holder that was only guessed from
+    /// its stack contents is chosen only if other evidence supports the guess.
     fn holder(&self, edge: Edge) -> Option<Holder> {
         let holders = self.graph.holders(edge.key);
         let is_wrong = |holder: &Holder| {
@@ -129,7 +130,7 @@ impl<'a> Chains<'a> {
         holders.iter().find(|holder| is_wrong(holder)).or(reader).or(first).copied()
     }
 
-    /// Classifies the end of a chain whose last wait has no holder to follow.
+    /// Determines how a chain ends when no holder of the last awaited resource can be chosen.
     fn dead_end(&self, edge: Edge, known: &[Party]) -> End {
         let (Key::Local(node, _) | Key::Endpoint(node, ..)) = edge.key;
         let node = self.graph.nodes[node].id.clone();
@@ -139,7 +140,8 @@ impl<'a> Chains<'a> {
             Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => End::Unread(node),
             Link::Connection => End::Unseen(node),
             Link::Holds(WaitKind::Lock) => {
-                // Include the waiting threads, because one of them may already hold the lock through a temporary guard.
+                // List the threads that seem to wait for the lock as possible holders. One of them may already hold the
+                // lock through a temporary guard.
                 let waiters = self.graph.waiters(edge.key).filter(|id| self.graph.actor(*id).is_thread);
                 let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
                 if all.is_empty() { End::Unknown } else { End::AnyOf(all) }

@@ -10,7 +10,7 @@ use crate::os::{self, Inspected};
 /// How many closed connections are remembered.
 const CLOSED: usize = 256;
 
-/// A test failure within this time after a request ended may have been caused by that request.
+/// If a test fails within this time after a request has ended, the request counts as a possible cause.
 pub(super) const RELATED: Duration = Duration::from_millis(600);
 
 /// The longest normal gap between two readings of the connections. A longer gap means that no test was being watched.
@@ -22,8 +22,8 @@ pub(super) struct Tracked {
     pub(super) endpoint: Endpoint,
     /// When the connection was first seen, and when it was last seen.
     pub(super) seen: [Instant; 2],
-    /// The last request, assuming that the connection uses HTTP/2 (`framed`) or that it does not (`plain`). Both are
-    /// tracked, because the protocol is only known once the server is identified.
+    /// The last request, in two interpretations: `framed` assumes HTTP/2, and `plain` assumes any other protocol. Both
+    /// are tracked, because the protocol is unknown until the server is identified.
     pub(super) framed: Option<Seen>,
     pub(super) plain: Option<Seen>,
 }
@@ -33,8 +33,8 @@ pub(super) struct Tracked {
 pub(super) struct Seen {
     pub(super) request: Request,
     pub(super) at: Instant,
-    /// When the request's connection was found closed, or `at` if it was not. On a busy machine, this can be long after
-    /// `at`.
+    /// When the request's connection was found closed. On a busy machine, this can be long after `at`. It equals `at`
+    /// if the connection was not found closed.
     pub(super) until: Instant,
 }
 
@@ -76,8 +76,8 @@ impl Connections {
                 Some((Exchange::default(), Tracked { endpoint, seen: [now; 2], framed: None, plain: None }))
             };
             let Some((mut exchange, mut tracked)) = before.remove(&inode).or_else(new) else { continue };
-            // If the client has cancelled the request, keep the previous entry, with the time at which the request was
-            // last seen.
+            // `update` returns `None` for a cancelled request. In that case keep the previous entry, which records when
+            // the request was last seen.
             let seen = |request| Seen { request, at: now, until: now };
             tracked.framed = exchange.update(counters, now).map(seen).or(tracked.framed);
             (tracked.plain, tracked.seen[1]) = (exchange::plain_request(&counters, now).map(seen), now);

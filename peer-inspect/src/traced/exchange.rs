@@ -16,8 +16,8 @@ const PING: u64 = 17;
 /// The size of the connection preface, which an HTTP/2 client sends before its `SETTINGS`.
 const PREFACE: u64 = 24;
 
-/// The maximum number of TCP segments in a server's handshake plus first response, and the minimum number in a client's
-/// handshake plus first request.
+/// `FIRST_RESPONSE` is the maximum number of TCP segments that a server sends for its handshake and first response.
+/// `FIRST_REQUEST` is the minimum number that a client sends for its handshake and first request.
 const FIRST_RESPONSE: u32 = 5;
 const FIRST_REQUEST: u32 = 3;
 
@@ -47,7 +47,7 @@ pub(super) struct Request {
 /// The request state of one connection of this process.
 #[derive(Default)]
 pub(super) struct Exchange {
-    /// The request and the counters before the latest traffic.
+    /// The last request and the counters, as they were before the most recent data transfer.
     earlier: (Option<Request>, TcpCounters),
     latest: (Option<Request>, TcpCounters),
 }
@@ -90,7 +90,8 @@ fn last_request(earlier: Option<Request>, before: &TcpCounters, now: &TcpCounter
         let request = earlier.filter(|_| !is_cancelled)?;
         return Some(if has_response { Request { status: Status::Answered, ..request } } else { request });
     }
-    // A client acknowledges `SETTINGS` when it reads them, which may be after the first response has arrived.
+    // The last data sent may be a late `SETTINGS` acknowledgement rather than a request. A client acknowledges
+    // `SETTINGS` only when it reads them, which may be after the first response has arrived.
     let may_be_late_ack = (before.received.bytes == 0 || is_handshake(before.received.bytes))
         && now.sent.segments >= FIRST_REQUEST
         && now.received.segments <= FIRST_RESPONSE;
@@ -115,8 +116,8 @@ fn by_order(now: &TcpCounters) -> Status {
     }
 }
 
-/// Returns whether this byte count matches exactly one side's HTTP/2 handshake: its `SETTINGS`, the acknowledgement,
-/// and possibly a `WINDOW_UPDATE` and a `PING`.
+/// Returns whether `bytes` is exactly the size of the HTTP/2 handshake that one side sends. The handshake consists of
+/// `SETTINGS`, an acknowledgement, and possibly a `WINDOW_UPDATE` and a `PING`.
 fn is_handshake(bytes: u64) -> bool {
     /// The size of the shortest HTTP/1 response that has a date header.
     const RESPONSE: u64 = 64;

@@ -41,8 +41,8 @@ impl Findings {
             let runs_it = |(id, actor): &(Id, &Actor)| {
                 *nodes[id.0].id.name == **node && actor.frames.iter().any(|frame| frame.is_part_of(function))
             };
-            // Tasks and threads that the function spawned match too. Prefer the call itself, whose outermost frame is
-            // the function.
+            // `runs_it` also matches tasks and threads that the remote function spawned. Prefer the actor that runs the
+            // remote call itself, which has the function as its outermost frame.
             let is_spawned = |actor: &Actor| actor.frames.last().is_some_and(|frame| frame.function != *function);
             let actors = graph.actors().filter(runs_it);
             if let Some((id, _)) = actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on())) {
@@ -108,8 +108,8 @@ fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool
         let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
         (other.waits_for(WaitKind::Message) || accepts) && own == others
     };
-    // Also check all other threads, because a thread's guard may be a temporary value that was not found. `all` lists
-    // threads first.
+    // Also check all other threads, because the holder is not found if its guard is a temporary value. `all` lists
+    // threads before tasks.
     let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
     actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
 }

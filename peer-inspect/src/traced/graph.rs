@@ -20,7 +20,7 @@ pub(super) struct NodeState<'a> {
 /// Identifies an actor by the index of its node and its index within that node.
 pub(super) type Id = (usize, usize);
 
-/// A cycle of actors that each wait for the next, each with its outgoing edge.
+/// A cycle in the wait-for graph. Each actor is paired with its edge to the next actor.
 type Ring = Vec<(Id, Edge)>;
 
 /// A resource that an actor can wait for, with the index of the resource's node.
@@ -36,7 +36,7 @@ pub(super) enum Key {
 pub(super) struct Edge {
     pub(super) key: Key,
     pub(super) link: Link,
-    /// For a connection, the waiter's end.
+    /// If the actor waits on a connection, the actor's own end of that connection.
     pub(super) from: Option<Endpoint>,
 }
 
@@ -100,8 +100,8 @@ impl<'a> Graph<'a> {
 
     fn add_holder(&mut self, id: Id) {
         let actor = self.actor(id);
-        // Ignore the reply sender that the task itself waits for: after sending a request, the task may still have a
-        // stale copy of it.
+        // Do not count a task as the holder of the sender for a reply that it awaits. The task has sent that sender
+        // away with its request, but its memory may still contain a stale copy.
         let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
         for held in &actor.holds {
             let (resource, is_guess) = match *held {
@@ -173,7 +173,8 @@ impl<'a> Graph<'a> {
         Some(Edge { key, link, from: Some(from) })
     }
 
-    /// Returns an edge for each of the actor's waits that has a known target. Contention comes first, and I/O last.
+    /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended resource, such as a
+    /// lock, come first. Waits for I/O come last.
     pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
         let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
         waits.sort();
@@ -188,12 +189,12 @@ impl<'a> Graph<'a> {
         self.holders.get(&key).map_or(&[], Vec::as_slice)
     }
 
-    /// The actors whose first edge has this key.
+    /// Returns the actors that wait for the resource `key`. Only each actor's first edge counts.
     pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = Id> {
         self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
     }
 
-    /// Returns all cycles, each with the event that could break it. Certain deadlocks come first.
+    /// Returns all cycles, each with the event that could break it. Cycles that nothing can break come first.
     pub(super) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
         let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
@@ -215,15 +216,16 @@ impl<'a> Graph<'a> {
         cycles
     }
 
-    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. That is
-    /// no deadlock, because a pending request would show up as unread data.
+    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. Such a
+    /// cycle is not a deadlock, because a pending request would show up as unread data.
     fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
         let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
         let readers: BTreeSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
-    /// Returns the actors whose waits can never end. Ways out of a wait up to `tolerated` are ignored.
+    /// Returns the actors whose waits can never end. A wait with a `WayOut`, such as a timeout, still counts as endless
+    /// if that value is at most `tolerated`.
     fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
@@ -247,7 +249,7 @@ impl<'a> Graph<'a> {
     }
 }
 
-/// Returns what could end an actor's wait, other than the resource of its first edge.
+/// Returns what else could end an actor's wait if the resource that it mainly waits for never becomes available.
 fn way_out(actor: &Actor) -> Option<WayOut> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
     // Another task in a `JoinSet` may finish, and semaphore permits may be stored anywhere.

@@ -1,7 +1,8 @@
 //! Proves that a thread is inside the handler of a crash signal.
 //!
-//! A blocked signal is no proof. Neither is a signal frame on the stack, because the frame stays in memory after the
-//! handler has returned or jumped out. The proof is that unwinding the thread's stack reaches that frame.
+//! It is not enough that the signal is blocked, or that a signal frame is on the stack. A frame stays in memory after
+//! the handler has returned or jumped out. The handler is running only if unwinding the thread's stack reaches that
+//! frame.
 
 use super::sample::Sample;
 use super::unwind;
@@ -29,9 +30,9 @@ pub(crate) enum InHandler {
     Unknown,
 }
 
-/// Determines whether a thread, which must not be running, is inside a crash handler. `delivered` is the latest crash
-/// signal that a tracer saw the thread receive, with the registers at that moment. A handler that uses a lot of stack
-/// is found only if `is_deep` is set.
+/// Determines whether a thread is inside a crash handler. The thread must not be running. `delivered` is the latest
+/// crash signal that a tracer observed for the thread, with the registers at that moment. A handler that uses a lot of
+/// stack is found only if `is_deep` is set.
 pub(crate) fn in_handler(
     tid: u32,
     registers: FrameRegisters,

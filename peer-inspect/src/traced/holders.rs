@@ -9,7 +9,8 @@ use super::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
 use super::thread::Thread;
 use crate::os::Inspected;
 
-/// Adds to `actor` the waits and held resources that the thread's current system call and local variables reveal.
+/// Adds to `actor` what its thread waits for and which resources it holds. Both are derived from the thread's current
+/// system call and local variables.
 pub(super) fn complete(
     actor: &mut Actor,
     thread: &Thread,
@@ -24,7 +25,8 @@ pub(super) fn complete(
     }
     actor.holds.extend(thread.tid.map(|tid| Holding::Sure(Resource::Thread(tid.into()))));
     for wait in &mut actor.waits {
-        // These locks and channels sleep on a per-thread futex, so their address must be read from the `self` argument.
+        // Threads that wait for these locks and channels sleep on a per-thread futex. The futex does not identify the
+        // lock or channel, so read its address from the `self` argument.
         let argument = |types: &[&str]| {
             let name = types.iter().find(|name| thread.is_in(name))?;
             let mut calls = thread.calls.iter().filter(|call| call.function.contains(name));
@@ -45,9 +47,11 @@ pub(super) fn complete(
     }
 }
 
-/// Guesses the holders of awaited resources that were not found in any variable. That happens if a guard is a temporary
-/// value, or if optimization hides the variables. A guard points to its lock, so the lock's address is on the holder's
-/// stack. The first entries of `actors` correspond to `threads`.
+/// Guesses which threads hold an awaited resource when no variable reveals the holder. That happens if a guard is a
+/// temporary value, or if optimization hides the variables. The guess searches each stack for the lock's address,
+/// because a guard points to its lock.
+///
+/// The first entries of `actors` correspond to `threads`.
 pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
     let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
     let mut awaited: BTreeSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();

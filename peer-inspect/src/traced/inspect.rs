@@ -71,7 +71,7 @@ impl Inspection {
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
                 movement::watch(&process, &mut node.actors, watched, budget / 2);
                 if sample.is_stopped() {
-                    // The process is stopped, so a task that was running stays on its thread. Do not report that as
+                    // In a stopped process, a running task never leaves its thread. Do not report such a task as
                     // blocking the runtime.
                     node.actors.iter_mut().for_each(|actor| actor.progress = Progress::None);
                 }
@@ -99,7 +99,7 @@ impl Inspection {
         self.notes.insert(note.to_owned());
     }
 
-    /// Returns the tasks that wait in user code, carry a connection, or are running.
+    /// Returns the tasks that wait in user code, that drive a connection in a library, or that are running.
     fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
         // Give the search only part of the budget, to leave time for reading the tasks that it finds.
         let (search, deadline) = (Deadline::after(budget * 3 / 4), Deadline::after(budget));

@@ -1,4 +1,4 @@
-//! Lists all threads and tasks of a node, for its bundle.
+//! Lists all threads and tasks of a node, for the files that are saved when a test fails.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,7 +9,8 @@ use super::actor::Actor;
 use super::inspect::Inspection;
 use crate::view::{NodeStacks, Stack};
 
-/// Groups identical actors, and lists the groups that have `marks` first.
+/// Groups identical actors. `marks` returns the reasons why the actor with a given index is of interest. Groups with
+/// such reasons come first.
 pub(super) fn stacks<'a>(
     node: &Inspection,
     actors: &[Actor],

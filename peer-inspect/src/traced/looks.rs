@@ -1,5 +1,6 @@
-//! Takes snapshots ("looks") of all nodes of a test while one of the test's requests is unanswered. A snapshot has the
-//! nodes' sockets and thread counters, and a heap copy of each node that would cancel the request.
+//! Takes snapshots ("looks") of all nodes of a test while one of the test's requests is unanswered. A snapshot contains
+//! the nodes' sockets and thread counters. It also contains a heap copy of each node that uses hyper, because hyper
+//! drops a request's handler when the client gives up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,14 +28,14 @@ const KEPT: Duration = Duration::from_secs(5);
 /// times the duration of the last snapshot.
 const PART_OF_AGE: u32 = 4;
 const TIMES_COST: u32 = 4;
-/// Caps the pause that is derived from a snapshot's duration. On a busy machine, a snapshot takes longer without
-/// costing more.
+/// The upper limit for the pause that `TIMES_COST` gives. On a busy machine, a snapshot takes longer although it uses
+/// no more CPU time.
 const LONGEST_REST: Duration = Duration::from_millis(600);
 
 /// The maximum size of one node's heap copy, in bytes.
 const LIMIT: u64 = 64 << 20;
 
-/// The limit on the total size of all heap copies, in bytes, when copying for a request that may already have been
+/// A reduced cap on the total size of all heap copies, in bytes. It applies if the request may already have been
 /// answered.
 const IN_DOUBT: u64 = 12 << 20;
 
@@ -69,8 +70,8 @@ struct Look {
 pub(super) struct Looks {
     /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
     looks: Vec<Look>,
-    /// `next` is when the next snapshot for the same request is due. `rested` is the earliest time of a snapshot for
-    /// any request.
+    /// `next` is when the next snapshot for the same request is due. `rested` is when the pause after the last snapshot
+    /// ends. No request gets a snapshot before then, except to complete a pair.
     next: Option<Instant>,
     rested: Option<Instant>,
     /// The requests that need no snapshot, because they were not sent to a node or have been answered.
@@ -92,15 +93,15 @@ impl Looks {
         if last.is_some_and(|(_, seen)| seen.at + KEPT < now) {
             self.looks.clear();
         }
-        // If the client abandoned the last request, the failure that follows will need its snapshots. Do not let an
-        // older request replace them.
+        // If the client has abandoned the request of the last snapshot, the test is probably about to fail. The failure
+        // report needs that request's snapshots, so do not let an older request replace them.
         let abandoned = last.filter(|(_, seen)| seen.at < now && seen.request.status != Status::Answered);
         let abandoned = abandoned.filter(|_| !self.looks.is_empty()).map(|(_, seen)| seen.request.sent_at);
         requests.retain(|(id, seen)| {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
         });
-        // A single snapshot cannot show progress, so a request's second snapshot has priority and is taken without a
+        // It takes two snapshots to show progress. So a request's second snapshot has priority, and is taken without a
         // pause.
         let is_single = self.looks.len() % 2 == 1;
         let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
@@ -123,14 +124,14 @@ impl Looks {
             };
             self.unchanged.update(pids.iter().copied());
             let mut look = Look { at: now, reason, sockets, memories: BTreeMap::new() };
-            // Copy the node that received the request first, so that it has first claim on the memory budget.
+            // Copy the node that received the request first, before the other nodes use up the memory budget.
             for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
                 look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
             self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
-            // Keep the snapshot only if the request is still pending. Otherwise the server may have cancelled it during
-            // the copy.
+            // Keep the snapshot only if the request is still pending. If the request has ended, the server may have
+            // dropped its handler while the heap was being copied.
             if self::requests(&connections)
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
             {
@@ -195,8 +196,8 @@ fn server(sockets: &BTreeMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
     sockets.iter().find(|(_, sockets)| sockets.serves(own.other())).map(|(pid, _)| *pid)
 }
 
-/// Returns the limit on the total size of all heap copies when copying for a request with this status, or `None` if no
-/// copy is to be taken. `trace` is the server's `PEER_TRACE` setting.
+/// Returns the limit on the total size of all heap copies, which depends on the request's status. Returns `None` if no
+/// copy should be taken. `trace` is the server's `PEER_TRACE` setting.
 fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
     match (status, trace) {
         (_, Some(false)) | (Status::Answered, None) => None,

@@ -6,14 +6,14 @@ use super::actor::{Actor, Resource, Spawned};
 use super::graph::NodeState;
 use crate::hang::Missing;
 
-/// Returns the kinds of threads and tasks that one node has fewer of, while all other nodes have the same count. At
-/// least three nodes are needed to tell which one is unusual.
+/// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all other nodes have the
+/// same count of it, and this node has fewer. At least three nodes are needed to tell which node is unusual.
 pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
     let mut all = Vec::new();
     for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
         let others: Vec<_> = siblings.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, it)| it).collect();
-        // Skip a node that runs something that no other node runs. It has a different role, such as leader among
-        // followers.
+        // Skip a node with a kind of thread or task that no other node has. Such a node has a different role: it may be
+        // the leader, for example.
         if background(node).keys().any(|spawned| others.iter().all(|(_, all)| !all.contains_key(spawned))) {
             continue;
         }

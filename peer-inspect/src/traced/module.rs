@@ -82,8 +82,8 @@ impl Module {
         self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
-    /// Returns whether the module is a Rust program without line tables. If `closely` is set, also checks that `main`
-    /// itself has line tables.
+    /// Returns whether the module is a Rust program without line tables. If `closely` is set, it is enough that `main`
+    /// has no line tables.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
         self.is_rust()
             && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())
@@ -140,8 +140,8 @@ impl Mapping<'_> {
         Module::of(&File::open(library).ok()?)
     }
 
-    /// Finds the library in this process that most likely matches a mapping on another host: it has the same file name
-    /// and code size.
+    /// For a mapping on another host, finds the library in this process that is most likely the same. The two must have
+    /// the same file name and code size.
     fn same_here(&self) -> Option<String> {
         let maps = Inspected::own().mappings().ok()?;
         let shape = |mapping: &Mapping<'_>| {

@@ -11,8 +11,8 @@ use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
 use crate::os::Inspected;
 
-/// The maximum number of tasks with identical frames that are watched. Further tasks get the result of the last watched
-/// one.
+/// Of several tasks with identical frames, at most this many are watched. The others are assumed to behave like the
+/// last watched task.
 const ALIKE: usize = 32;
 
 /// How long a task must spin or occupy its thread before that counts as a bug rather than normal work.
@@ -33,7 +33,8 @@ pub(super) struct Watched {
     pub(super) task: Task,
     pub(super) first: TaskSample,
     has_moved: bool,
-    /// The number of sampling rounds in which the task was running, and in which it was running or scheduled.
+    /// `running` counts the sampling rounds in which the task was running. `runnable` counts those in which it was
+    /// running or scheduled.
     running: u32,
     runnable: u32,
 }
@@ -55,9 +56,11 @@ impl Watched {
     }
 }
 
-/// Sets the progress of the threads in `actors`, and appends the tasks. A suspected spin or blocked runtime is watched
-/// until it ends or has lasted for `LASTING`. Threads outside a runtime may legitimately compute for a long time, so
-/// their spin is watched for `longest`.
+/// Sets the progress of the threads in `actors`, and appends the tasks to `actors`.
+///
+/// An actor that seems to spin or to block its runtime is watched until it stops doing so, or until `LASTING` has
+/// passed. A spinning thread outside a runtime is watched for `longest` instead, because it may legitimately compute
+/// for a long time.
 pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched: Vec<Watched>, longest: Duration) {
     if watched.is_empty() && actors.iter().all(Actor::is_in_block_on) {
         return;
@@ -94,8 +97,8 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
     }
 }
 
-/// Returns a thread's progress since it was sampled, and whether that result is final. `polled` lists the tasks that
-/// were running in every round since the watch `began`.
+/// Returns a thread's progress since it was sampled, and whether that result is final. `began` is when watching
+/// started. `polled` lists the tasks that were running in every sampling round since then.
 fn of_thread(
     process: &Process<'_>,
     thread: &Thread,
@@ -117,7 +120,7 @@ fn of_thread(
         Progress::None if keeps_task || actor.is_in_runtime && is_there == Some(true) => Progress::BlocksRuntime,
         // A loop that sleeps or prints looks like progress, but it blocks the runtime because its task never yields.
         Progress::Moves if keeps_task && history.counters.ran(now) => Progress::BlocksRuntime,
-        // For a thread in `block_on`, a spin is attributed to its tasks instead.
+        // If a thread spins in `block_on`, report its tasks as spinning, not the thread.
         Progress::Spins if actor.is_in_block_on() => Progress::Moves,
         progress => progress,
     };
@@ -151,9 +154,11 @@ fn spinning_tasks(process: &Process<'_>, threads: &[Actor], watched: &[Watched],
     watched.iter().filter(spins).map(|it| it.task.address).collect()
 }
 
-/// Attributes a running task's resources to the thread that polls it: its connections, its queued messages, and the
-/// address that joiners wait for. The thread represents the task because it shows the current location, whereas the
-/// task's memory shows only the last `await`.
+/// Attributes a running task's resources to the thread that polls it. The resources are the task's connections, its
+/// queued messages, and the address that its `JoinHandle` waits for.
+///
+/// The thread stands in for the task because its stack shows the current source location. The task's memory shows only
+/// the last `await`.
 fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample: &TaskSample) {
     let polls = |(thread, actor): &(&&Thread, &mut Actor)| {
         actor.is_in_runtime && actor.progress != Progress::Moves && thread.words.contains(&task.address)

@@ -29,7 +29,7 @@ pub(super) struct Names {
     units: &'static Units,
     /// The directory in which `main` was compiled. `None` if `main` has no line tables.
     pub(super) root: Option<&'static str>,
-    /// The lookup contexts, keyed by the offset of their compilation unit. The key `None` is for the context that
+    /// The `addr2line` contexts, keyed by the offset of their compilation unit. The key `None` is for the context that
     /// covers all units.
     contexts: HashMap<Option<usize>, Option<Context<Data>>>,
     /// For each compilation unit: whether it contains user code, and whether it refers to other units.
@@ -84,8 +84,8 @@ impl Names {
         }
         let context = self.contexts.entry((!is_linked).then_some(offset)).or_insert_with(|| context(unit, is_linked));
         let context = context.as_ref()?;
-        // Some instructions have no line number. They usually prepare the next line, so use that line unless the
-        // function ends first.
+        // Some instructions have no line number. They usually belong to the next source line, so use the line of the
+        // next instruction that has one. If the function ends first, search backwards instead.
         let lacks_line = |at: &u64| context.find_location(*at).ok().flatten().is_some_and(|it| it.line.is_none());
         let next = (address..address.saturating_add(UNNUMBERED)).find(|at| !lacks_line(at));
         let next =
@@ -102,8 +102,8 @@ impl Names {
         Some(frames)
     }
 
-    /// Returns the names of the crates that cargo downloaded. They are found in the paths of panic locations, which
-    /// exist even without debug information.
+    /// Returns the names of the crates that cargo downloaded. The names are taken from the file paths of panic
+    /// locations, which an executable contains even without debug information.
     fn dependencies(&self) -> &HashSet<String> {
         self.dependencies.get_or_init(|| {
             let text = String::from_utf8_lossy(section(self.object, ".rodata").unwrap_or_default().1);
@@ -116,8 +116,8 @@ impl Names {
     }
 }
 
-/// Creates a lookup context. A context parses the header of every unit that it is given, so it gets only `unit` unless
-/// `with_others` is set.
+/// Creates an `addr2line` context. It covers only `unit` unless `with_others` is set, because a context parses the
+/// header of every unit that it covers.
 fn context(unit: Unit, with_others: bool) -> Option<Context<Data>> {
     let all = unit.dwarf;
     let mut dwarf = Dwarf { sup: None, abbreviations_cache: Default::default(), ..*all };

@@ -8,19 +8,20 @@ use peer_base::util::timeouts::{Deadline, PROGRESS};
 use super::actor::Progress;
 use crate::os::Inspected;
 
-/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more: a task that spins and
-/// yields is neither running nor scheduled while its thread polls for I/O, so a few samples can miss it.
+/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
+/// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls
+/// for I/O.
 const ROUNDS: u32 = 10;
 const BUSY_ROUNDS: u32 = 40;
 /// The maximum number of threads that are checked to decide whether a node is busy.
 const BUSIEST: usize = 8;
 /// The maximum number of brief waits that a thread may have and still count as spinning.
 const BRIEF_WAITS: u64 = 16;
-/// The total time that sampling waits for one node to get CPU time.
+/// How long sampling may wait in total for a node that gets no CPU time.
 const STARVED: Duration = Duration::from_secs(2);
 
-/// Paces the sampling rounds of a node. Without pacing, all samples between two of the node's time slices on a loaded
-/// machine would be identical.
+/// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU time between two
+/// samples, which would then be identical.
 pub(super) struct Pace {
     pid: u32,
     /// The threads with the most CPU time. A spinning task may migrate between them.
@@ -35,7 +36,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// `has_runnable_task` marks a node as busy although no thread is runnable at this moment.
+    /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is runnable at this moment.
     pub(super) fn new(pid: u32, tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
         let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(pid, tid)?))).collect();
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
@@ -44,7 +45,7 @@ impl Pace {
         Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
     }
 
-    /// Returns the number of sampling rounds in one watch.
+    /// Returns how many sampling rounds to take before judging the node's progress.
     pub(super) fn rounds(&self) -> u32 {
         if self.threads.is_empty() { ROUNDS } else { BUSY_ROUNDS }
     }
@@ -53,8 +54,9 @@ impl Pace {
         self.taken
     }
 
-    /// Returns whether a task spins, given the number of rounds in which it was `running` and in which it was
-    /// `runnable` (running or scheduled). `is_alone` means that nothing else can have kept the task in the run queue.
+    /// Returns whether a task spins. `running` counts the rounds in which the task was running, and `runnable` those in
+    /// which it was running or scheduled. `is_alone` means that no other work can have delayed the task in the run
+    /// queue.
     pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
         // On a loaded machine, a worker tends to be preempted just after it schedules the task and wakes another
         // worker. In that case, every sample may find the task scheduled but not running.
@@ -83,8 +85,8 @@ impl Pace {
     }
 }
 
-/// For each thread id: the earliest counters since which the thread has begun no new wait, and its stack pointer if it
-/// is waiting.
+/// Records how long each thread has gone without a voluntary context switch. Maps the thread id to the first reading of
+/// the counters after the last such switch, and to the stack pointer if the thread is blocked.
 #[derive(Clone, Default)]
 pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
 
@@ -112,7 +114,7 @@ pub(super) struct Baseline(BTreeMap<u32, History>);
 #[derive(Clone, Copy)]
 pub(super) struct History {
     pub(super) counters: Counters,
-    /// For how long before the sample the thread is known to have begun no new wait.
+    /// How long the thread is known to have gone without a voluntary context switch before its stack was sampled.
     pub(super) unchanged_for: Duration,
     /// The thread's stack pointer, if it spent all of `unchanged_for` in a single wait.
     pub(super) asleep_at: Option<u64>,
@@ -120,7 +122,7 @@ pub(super) struct History {
 
 impl Baseline {
     /// Reads the counters of a process's threads. `before` must have been updated just before the stacks were sampled,
-    /// because sampling counts as a wait.
+    /// because sampling causes a voluntary context switch in each thread.
     pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
         let history = |tid| {
             let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
@@ -183,14 +185,14 @@ impl Counters {
     /// Classifies the thread's progress between this reading and `later`.
     pub(super) fn until(self, later: Self) -> Progress {
         let waits = later.waits.saturating_sub(self.waits);
-        // A spinning thread may still wait for the kernel occasionally, for example for a page while its memory is
-        // being read.
+        // A spinning thread may still block briefly in the kernel. For example, it may wait for a page while this
+        // process reads its memory.
         let is_busy =
             waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
         match later.is_runnable {
             true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
-            // Allow one extra wait: a thread that was just traced may still have been returning to its interrupted
-            // wait.
+            // Allow one extra voluntary context switch. Sampling woke the thread, and it may not have gone back to
+            // sleep before the first reading.
             false if waits <= u64::from(self.is_runnable) => Progress::None,
             _ => Progress::Moves,
         }

@@ -38,7 +38,7 @@ pub(super) struct Clients<'a> {
     pub(super) read_at: Instant,
 }
 
-/// An unanswered request, and the wait chain behind it.
+/// An unanswered request, and the chain of waits that delays its answer.
 pub(super) struct Unanswered {
     pub(super) node: usize,
     pub(super) port: u16,
@@ -67,11 +67,12 @@ impl Clients<'_> {
     }
 
     /// Returns the unanswered requests, most relevant first. Requests that the test has abandoned come first, because
-    /// those still pending may belong to background clients. After that, newer requests come first, because older ones
-    /// may be subscriptions.
+    /// pending requests may belong to background clients. Within each group, newer requests come first, because older
+    /// requests may be subscriptions.
     ///
     /// If the test's connections show no unanswered request, returns the requests that are visible only on a server.
-    /// Their client may be another process, or may have given up before it was watched.
+    /// The client of such a request may be another process. It may also have given up before its connection was first
+    /// observed.
     pub(super) fn unanswered(self, chains: &Chains<'_>) -> Vec<Unanswered> {
         let nodes = chains.graph.nodes;
         let mut seen: Vec<(Endpoint, usize, Seen)> = (self.connections.iter())
@@ -151,7 +152,8 @@ pub(super) fn server<'a>(nodes: impl Iterator<Item = &'a Sockets> + Clone, own: 
     match (listeners.next(), listeners.next()) {
         (Some((only, _)), None) => Some(only),
         (None, _) => None,
-        // The nodes of a network may all listen on one port.
+        // Nodes with separate network addresses may all listen on the same port, so find the node that has this
+        // connection.
         _ => nodes.into_iter().position(|sockets| sockets.serves(own.other())),
     }
 }

@@ -11,8 +11,8 @@ pub(super) fn running<'a>(
     threads: &'a [Thread],
     functions: &'a Functions,
 ) -> impl Iterator<Item = (String, String, String)> + 'a {
-    // Check that the call is still in flight, because a thread that a function started may keep running after the
-    // function returns.
+    // Check that the remote call is still in flight. A remote function can start a thread that keeps running after the
+    // function has returned.
     let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;

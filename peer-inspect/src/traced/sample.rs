@@ -17,7 +17,7 @@ use crate::os::tracer;
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
 const PROCESS: usize = 16 << 20;
-/// The page size, and the maximum number of pages by which the stack pointer may lie below the stack after an overflow.
+/// `PAGE` is the page size. After a stack overflow, the stack pointer may lie up to `GUARD` pages below the stack.
 const PAGE: u64 = 4 << 10;
 const GUARD: u64 = 16;
 /// How far below the stack pointer a function may write.
@@ -59,7 +59,7 @@ impl fmt::Debug for Sample {
 }
 
 impl Sample {
-    /// Samples a process that has copied the stacks of its threads itself.
+    /// Builds a sample from thread stacks that the process `pid` has copied by itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
         let maps = Inspected(pid).mappings()?;
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
@@ -69,7 +69,7 @@ impl Sample {
     }
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
-    /// as this one.
+    /// as the current process.
     pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
         let executable = (executable, Inspected::own().executable()?);
         Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
@@ -77,7 +77,7 @@ impl Sample {
 
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
-        // Reading the memory needs no tracing system call, which some containers forbid.
+        // Read the memory through `/proc`, because some containers forbid the tracing system calls.
         let memory = Inspected(pid).memory()?;
         Self::copied(pid, vec![read_stack(&memory, Registers::at_crash(registers), STACK)])
     }

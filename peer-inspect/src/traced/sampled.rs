@@ -56,7 +56,7 @@ impl Sampled {
         self.nodes.iter().zip(self.threads.get_or_init(unwound).iter().map(Vec::as_slice))
     }
 
-    /// Inspects the nodes. They must still run.
+    /// Inspects the nodes, which must still be running.
     pub(super) fn inspect(&self, failed_at: Instant, budget: Duration, functions: &Functions) {
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
         let (connections, read_at) =
@@ -145,8 +145,8 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
     }
 }
 
-/// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state. Returns
-/// false if using them would hide a current cycle or stall.
+/// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state does.
+/// Always returns false if the current state has more cycles or stalls, because the report would then omit them.
 fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
         let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());

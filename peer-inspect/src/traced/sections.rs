@@ -8,7 +8,8 @@ use object::{Object, ObjectSection};
 /// A file that stays mapped until this process ends.
 pub(super) type Elf = &'static object::File<'static>;
 
-/// The addresses and the content of a section. Read a compressed section only once: its content is never freed.
+/// Returns the address range and the content of a section. Call this only once for a compressed section, because the
+/// decompressed content is never freed.
 pub(super) fn section(object: Elf, name: &str) -> Option<(Range<u64>, &'static [u8])> {
     let section = object.section_by_name(name)?;
     let data = match section.uncompressed_data().ok()? {

@@ -1,5 +1,5 @@
-//! The symbol table of one file. Users build this crate without optimization, so this module avoids sorting or
-//! demangling all names.
+//! The symbol table of one file. This module avoids sorting or demangling all names. That would be slow, because users
+//! build this crate without optimization.
 
 use std::ffi::CStr;
 
@@ -42,8 +42,9 @@ impl Symbols {
         (at - address(symbol) < symbol.st_size.get(NativeEndian)).then(|| (address(symbol), demangled(name)))
     }
 
-    /// Returns the addresses of the Rust functions whose mangled path after the crate name starts with `path`, such as
-    /// `7runtime4task`. If `of_crate` is given, only that crate is searched.
+    /// Returns the addresses of the Rust functions that match `path`, a mangled prefix such as `7runtime4task`. The
+    /// prefix is compared with the part of the symbol that follows the crate name. If `of_crate` is given, only that
+    /// crate is searched.
     pub(super) fn find<'a>(&'a self, of_crate: Option<&'a str>, path: &'a str) -> impl Iterator<Item = u64> + 'a {
         self.buckets.iter().flatten().filter_map(move |symbol| {
             let (name, rest) = split_crate(self.name(symbol))?;

@@ -41,7 +41,8 @@ const TASKS: usize = 50_000;
 pub(super) struct TaskTypes {
     plans: Plans,
     interned: Interned,
-    /// The local variables in scope, keyed by the file address at which a thread waits.
+    /// Maps a code address in the executable file to the local variables in scope there. It covers the addresses at
+    /// which threads were found waiting.
     variables: BTreeMap<u64, Vec<Variable>>,
     /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None` until a task of that
     /// type is found.
@@ -63,8 +64,8 @@ impl TaskTypes {
         Some(*self.layouts.get_mut(&poll)?.get_or_insert_with(|| TaskLayout::of(&mut self.plans.types, poll)))
     }
 
-    /// Returns the layout of an arbitrary task, since all tasks have the same header. Tries the lowest addresses,
-    /// because user code comes first in an executable.
+    /// Returns the layout of any one task type, which is enough because all tasks have the same header. Tries the
+    /// `poll` functions with the lowest addresses, because user code comes first in an executable.
     fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
         let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
         polls.iter().find_map(|poll| self.layout(*poll).filter(Result::is_ok)).or_else(|| self.layout(*polls.first()?))
@@ -81,7 +82,8 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// Returns an id for the task's type. The id is the address of the plan, which all tasks of one type share.
+    /// Returns an id for the task's type. The id is the address of the type's `Plan`, which all tasks of that type
+    /// share.
     pub(super) fn spawned(self) -> u64 {
         std::ptr::from_ref(self.future.1).addr() as u64
     }
@@ -92,7 +94,8 @@ impl Task {
 pub(super) struct TaskSample {
     pub(super) is_running: bool,
     pub(super) is_scheduled: bool,
-    /// The branches in which the task waits. For a running task, they show where it last waited.
+    /// One actor for each place where the task waits, such as each arm of a `select!`. For a running task, they show
+    /// where it last waited.
     pub(super) branches: Vec<Actor>,
 }
 
@@ -105,8 +108,8 @@ pub(super) struct Tasks<'a> {
 }
 
 impl Tasks<'_> {
-    /// Searches the memory for tasks until `deadline`. Adds a note if tasks are missed for any reason other than the
-    /// deadline.
+    /// Searches the memory for tasks until `deadline`. If tasks are missed for any reason other than the deadline, adds
+    /// an explanation to `notes`.
     pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
         let mut note = |why| {
             notes.insert(String::from(match why {
@@ -147,7 +150,8 @@ impl Tasks<'_> {
         Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
     }
 
-    /// Reads the local pointer variable of `call` whose type name starts with `of_type`.
+    /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type name must start
+    /// with `of_type`.
     pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {
         self.memory.reader().word(self.local(call, of_type)?.0)
     }
@@ -164,8 +168,8 @@ impl Tasks<'_> {
                     let plan = plans.of(variable.of, Role::Owned);
                     let may_be_gone = variable.was_called && !library::survives_calls(plans.types.get(variable.of));
                     let held = Walk::new(plans, interned, memory, base).holdings(plan, address);
-                    // Keep sockets even if the variable may have been consumed, because a closed descriptor matches no
-                    // connection.
+                    // Keep sockets even if the variable may have been consumed. A stale socket is harmless, because its
+                    // closed descriptor matches no connection.
                     let is_socket = |held: &Holding| matches!(held, Holding::Sure(Resource::Socket(_)));
                     all.extend(held.into_iter().filter(|held| !may_be_gone || is_socket(held)));
                 }
@@ -199,7 +203,8 @@ impl Tasks<'_> {
             branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
             branch.spawned = if plans.is_call(plan) { 0 } else { task.spawned() };
         }
-        // A task that has yielded is on a list of its worker, but its state word does not mark it as scheduled.
+        // Tokio puts a task that has yielded on a separate list of its worker thread. The task's state word does not
+        // mark it as scheduled.
         let yields =
             |branch: &Actor| branch.frames.first().is_some_and(|callee| callee.function.starts_with(library::YIELD));
         let is_scheduled = state & library::NOTIFIED != 0 || branches.iter().any(yields);
@@ -211,7 +216,7 @@ impl Tasks<'_> {
 fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u64)> {
     let word = |at: u64| bytes.get(at as usize..).and_then(<[u8]>::first_chunk).map_or(0, |it| u64::from_le_bytes(*it));
     // This loop runs eight million times per GiB, in an unoptimized build. As a fast filter, it first compares a single
-    // byte: the most significant byte that the executable's addresses use.
+    // byte of the candidate vtable address. It uses the highest byte that is nonzero in the executable's addresses.
     let byte = u64::from(image.end.max(1).ilog2() / 8);
     let [low, high] = [image.start, image.end].map(|address| address.to_le_bytes()[byte as usize]);
     let (mut found, mut at, size) = (Vec::new(), layout.vtable + byte, bytes.len() as u64);

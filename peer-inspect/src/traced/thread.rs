@@ -40,8 +40,8 @@ pub(super) struct Call {
 impl Thread {
     /// Returns the remote function that the thread is running, if any.
     pub(super) fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
-        // Search from the outermost frame: that remote function was called remotely, and it may call other remote
-        // functions directly.
+        // Search from the outermost frame, because only the outermost remote function was called remotely. It may have
+        // called other remote functions as ordinary functions.
         let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
         self.frames.iter().rev().find_map(of_frame).map(String::as_str)
     }
@@ -51,7 +51,7 @@ impl Thread {
         self.calls.iter().any(|call| call.function.contains(path))
     }
 
-    /// Whether the thread is in a function of this module of `peer`.
+    /// Whether the thread's stack contains a function from the given module of this library.
     pub(super) fn is_in_own(&self, module: &str) -> bool {
         self.calls.iter().any(|call| own_code::mentions(&call.function, module))
     }
@@ -82,7 +82,7 @@ impl Thread {
         Some(Resource::Memory(self.futex?.checked_sub(offset)?))
     }
 
-    /// Returns the stack words in the frames of the library function that the user code called.
+    /// Returns the part of the stack that belongs to the library code that the user code called, as 64-bit words.
     pub(super) fn words_of_callee(&self) -> &[u64] {
         let caller = self.calls.iter().find(|call| call.users_line.is_some());
         let bytes = caller.map_or(0, |call| call.registers[0].saturating_sub(self.stack_pointer));

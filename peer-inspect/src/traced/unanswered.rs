@@ -1,8 +1,8 @@
 //! Watches the connections of this process for requests that hang.
 //!
-//! hyper drops a request's handler when the client gives up, which happens before the test fails. This module therefore
-//! takes snapshots of the nodes while a request from the test is still unanswered. Only a failed test reads the
-//! snapshots.
+//! hyper drops a request's handler when the client gives up. By the time the test fails, the handler is therefore gone.
+//! To preserve it, this module takes snapshots of the nodes while the request is still unanswered. The snapshots are
+//! read only if the test fails.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -107,7 +107,8 @@ pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
     (connections.all(), now)
 }
 
-/// Returns the snapshots of the test that has the largest number of these nodes.
+/// Returns the snapshots of the test that these nodes belong to. If several tests share them, chooses the test that
+/// uses the most of them.
 fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
     let watched = WATCHED.lock();
     let shared = |known: &[u32]| known.iter().filter(|pid| pids.contains(pid)).count();
@@ -115,8 +116,8 @@ fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
     tests.max_by_key(|(_, known)| (shared(known), std::cmp::Reverse(known.len())))?.0.upgrade()
 }
 
-/// Returns, for each thread of these nodes, since when it has begun no new wait. The result is empty if no request has
-/// hung.
+/// Returns how long each thread of these nodes has gone without a voluntary context switch. The result is empty if no
+/// request has hung.
 pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
     let mut unchanged = looks_at(pids).map(|looks| looks.lock().unchanged.clone()).unwrap_or_default();
     if !unchanged.is_empty() {

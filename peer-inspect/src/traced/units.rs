@@ -64,7 +64,7 @@ impl Units {
 fn load(object: Elf) -> Dwarf<Data> {
     let read = |id: SectionId| section(object, id.name()).map(|(_, data)| data).unwrap_or_default();
     thread::scope(|scope| {
-        // Read the strings on a second thread, because they make up half of the data that may need decompressing.
+        // Load the string section on a second thread, because it makes up half of the data that may need decompressing.
         let strings = thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
         let Ok(dwarf) = Dwarf::load(|id| {
             let is_skipped = matches!(id, SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists);

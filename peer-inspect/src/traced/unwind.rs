@@ -20,7 +20,7 @@ const FRAMES: usize = 200;
 
 /// The functions in which tokio and this crate park idle threads.
 const PARKED: &[&str] = &["multi_thread::park::", "blocking::pool::Inner"];
-/// The modules and functions of `peer` in which its own idle threads wait.
+/// The modules and functions in which this library's own idle threads wait.
 const OWN_PARKED: [&str; 7] = [
     "node::lead",
     "node::serve::serve_here",
@@ -116,7 +116,7 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     sample.threads.iter().map(&mut thread).collect()
 }
 
-/// Whether the symbols alone show that a thread runs none of the user's code. That saves reading debug information.
+/// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
 fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
     // The optimizer may inline user code into these functions.

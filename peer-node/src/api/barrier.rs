@@ -1,4 +1,4 @@
-//! The future that waits at a barrier. The scope decides who the participants are.
+//! The future that waits at a barrier. The scope that the nodes belong to, such as a test, determines the participants.
 
 use std::fmt;
 use std::future::Future;
@@ -16,7 +16,8 @@ use tokio::sync::oneshot;
 
 use crate::diag::error::{Break, Error, ErrorKind};
 
-/// The maximum length of a barrier name, in bytes. A name of this length fits within any frame limit.
+/// The maximum length of a barrier name, in bytes. A name of this length fits in one protocol frame, whatever the frame
+/// size limit is.
 const LONGEST_NAME: usize = 256;
 
 /// Which participants must arrive.
@@ -215,7 +216,7 @@ impl Barrier {
         threads::block_on(self)
     }
 
-    /// Registers the arrival at the gate, and returns the gate and the arrival id.
+    /// Registers the arrival with the `BarrierGate`. Returns that gate and the arrival's id.
     fn arrive(&mut self, answer: AnswerFn) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let again = || Error::new(ErrorKind::Io, operation(&self.name), "it was polled after completion");

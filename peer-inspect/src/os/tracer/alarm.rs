@@ -35,7 +35,8 @@ pub(super) struct Alarm(c_int);
 
 impl Alarm {
     pub(super) fn for_this_thread() -> io::Result<Self> {
-        // SAFETY: zeroes are a valid set and a valid event, and the kernel writes the id of the timer, which is a `c_int`.
+        // SAFETY: all-zero bytes are a valid `sigset_t` and a valid `sigevent`. The kernel writes the timer's id to
+        // `id`, which has the required type `c_int`.
         unsafe {
             let (mut set, mut event, mut id) = (zeroed::<libc::sigset_t>(), zeroed::<libc::sigevent>(), 0);
             libc::sigaddset(&raw mut set, *SIGNAL);

@@ -37,7 +37,7 @@ pub(super) enum Wait {
     Unlimited,
     /// The call waits for at most this duration, and then returns this result.
     Limited(Duration, i64),
-    /// The call uses a socket whose time-out the kernel does not let the tracer read.
+    /// The system call uses a socket, and the kernel does not let the tracer read that socket's time-out.
     Unreadable,
     /// The tracer cannot continue the call.
     Unsupported,
@@ -60,8 +60,8 @@ pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
     is_cut_short(tid, call) && matches!(wait_of(pid, tid, call), Wait::Unlimited | Wait::Limited(..))
 }
 
-/// Whether the call's buffer is described by registers alone. The tracer never writes to the traced process's memory,
-/// so it can continue only such transfers.
+/// Whether the address and length of the system call's buffer are passed in registers. The tracer can continue only
+/// such transfers, because it never writes to the traced process's memory.
 fn has_plain_buffer(call: &Call) -> bool {
     matches!(call.number(), libc::SYS_write | libc::SYS_sendto | libc::SYS_recvfrom)
 }
@@ -130,8 +130,8 @@ fn copy_descriptor(pid: u32, descriptor: i32) -> io::Result<OwnedFd> {
     Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 
-/// Returns the number of bytes that the call was asked to transfer, if the call blocks until it has transferred all of
-/// them.
+/// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless the system call
+/// normally blocks until it has transferred all of them.
 fn size(tid: u32, call: &Call) -> Option<u64> {
     let [_, buffer, third, fourth, ..] = call.arguments();
     let has = |flags: u64, flag: i32| flags & flag as u64 != 0;

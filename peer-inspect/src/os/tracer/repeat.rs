@@ -1,9 +1,9 @@
-//! Hides from a thread that tracing has interrupted its system call.
+//! Restarts system calls that tracing has interrupted, so that the traced thread does not notice the interruption.
 //!
 //! A traced thread wakes up for each stop, and even for a signal that it ignores. The kernel restarts most system calls
-//! afterwards, but the calls listed in `blocking` fail with `EINTR` or transfer only part of their data. The tracer
-//! makes the thread repeat such a call. Repeating restarts the call's time-out, so the tracer follows the call and ends
-//! it at its original deadline.
+//! afterwards, but those listed in the `blocking` module fail with `EINTR` or transfer only part of their data. The
+//! tracer makes the thread repeat such a system call. A repeated system call starts its time-out again, so the tracer
+//! ends it at the original deadline.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ use crate::os::registers::Call;
 
 /// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
 const RESTART: i64 = -514;
-/// `ERESTARTSYS` of the kernel, with which a signal interrupts a transfer that has no time-out.
+/// `ERESTARTSYS` of the kernel: the result of a transfer that has no time-out and is interrupted by a signal.
 const RESTART_BY_ACTION: i64 = -512;
-/// How late the kernel may end a timed wait, in addition to one eighth of the time-out.
+/// The kernel may end a timed wait late, by up to this duration plus one eighth of the time-out.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
 /// An interrupted system call that the tracer makes a thread repeat.
@@ -41,15 +41,15 @@ enum Phase {
 pub(super) enum Repair {
     /// The call needs no further attention from the tracer.
     Done,
-    /// The call has been restarted, and [`Repeat`] must see each stop of the thread.
+    /// The system call has been restarted. The tracer must pass each further stop of the thread to this [`Repeat`].
     Followed(Box<Repeat>),
     /// The interruption could not be hidden, so the thread may notice it.
     Failed,
 }
 
 impl Repeat {
-    /// Hides the interruption of a system call by repeating the call. `began` is a time at which the call was known to
-    /// be blocked already.
+    /// Hides the interruption of a system call by repeating it. `began` is the earliest time at which the thread was
+    /// seen blocked in this system call.
     pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
         let limit = match blocking::wait_of(pid, tid, &call) {
             Wait::Over => return Repair::Done,
@@ -58,7 +58,7 @@ impl Repeat {
             Wait::Unreadable | Wait::Unsupported => return Repair::Failed,
             Wait::Unlimited => None,
             Wait::Limited(limit, result) => {
-                // If `began` is longer ago than the time-out, it must belong to an earlier call.
+                // If more than the time-out has elapsed since `began`, then `began` refers to an earlier system call.
                 let is_of_this_call =
                     |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
                 let began = began.filter(is_of_this_call).unwrap_or_else(Instant::now);
@@ -68,7 +68,8 @@ impl Repeat {
         Repair::Followed(Box::new(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid)))
     }
 
-    /// Hides the interruption of a system call, as far as is possible when the tracer is about to detach.
+    /// Hides the interruption of a system call just before the tracer detaches. This is best effort, because the tracer
+    /// cannot watch the repeated system call.
     pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
         match blocking::wait_of(pid, tid, &call) {
             Wait::Over => Repair::Done,
@@ -91,7 +92,7 @@ impl Repeat {
         ptrace::interrupt(tid);
     }
 
-    /// Handles a stop that would not have interrupted the call without a tracer.
+    /// Handles a stop that interrupts the system call only because the thread is traced.
     pub(super) fn at_needless_stop(mut self, tid: u32) -> Self {
         // Repeat the call even if its deadline has passed, since the awaited event may have happened meanwhile.
         if self.phase == Phase::Interrupted {
@@ -108,7 +109,8 @@ impl Repeat {
 
     /// Handles the stop at which the thread enters or leaves the call. Returns `None` if the call has ended.
     pub(super) fn at_call(mut self, pid: u32, tid: u32) -> Option<Self> {
-        // Writing the saved registers into any other call would corrupt the thread.
+        // Check that the thread is still in the same system call. Otherwise, writing the saved registers would corrupt
+        // the thread.
         let result = Call::read(tid).filter(|now| now.place() == self.call.place())?.result();
         if self.phase == Phase::Prepared {
             return Some(Self { phase: Phase::Running, ..self });
@@ -126,8 +128,8 @@ impl Repeat {
         match self.limit.filter(|(deadline, _)| *deadline <= Instant::now()) {
             Some((_, timed_out)) if total == INTERRUPTED => self.call.with_result(timed_out).finished().write(tid),
             None if may_go_on => {
-                // The kernel restarts a call only while the thread checks for pending signals. The interrupt makes the
-                // thread stop at that point.
+                // The kernel restarts a system call only while the thread checks for pending signals.
+                // `ptrace::interrupt` makes the thread stop during that check.
                 self.call.write(tid);
                 ptrace::interrupt(tid);
                 return Some(Self { phase: Phase::Interrupted, ..self });

@@ -20,13 +20,14 @@ use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
 
-/// The interval between rounds. In each round, the tracer checks for missed stops and records which threads are
-/// blocked. The time-out of a repeated system call can be too long by up to this interval.
+/// The interval between the tracer's periodic checks ("rounds"). Each round checks for missed stops and records which
+/// threads are blocked. A repeated system call can exceed its time-out by up to this interval.
 const ROUND: Duration = Duration::from_millis(50);
-/// How many threads each round samples in rotation, in addition to the threads that usually receive signals.
+/// How many threads are sampled per round, in round-robin order. The threads that usually receive signals are sampled
+/// in every round, and do not count.
 const THREADS_IN_TURN: usize = 4;
-/// How many faults a thread may handle without a fault-free round in between. Above this limit, the tracer detaches
-/// from the thread for [`REST`].
+/// The maximum number of faults, such as SIGSEGV, that a thread may handle in consecutive rounds. Above this limit, the
+/// tracer detaches from the thread for the duration [`REST`].
 const FAULTS: u32 = 100;
 const REST: Duration = Duration::from_millis(250);
 
@@ -34,14 +35,15 @@ pub(super) type Observer = Box<dyn FnMut(&Stop) -> bool + Send>;
 
 pub(super) struct Session {
     pid: u32,
-    /// The start time of the process. It detects whether the pid was reused while no thread was traced.
+    /// The start time of the process. It is used to detect that the pid was reused while no thread was traced.
     started: Option<u64>,
-    /// The shared state and the observer of a lasting session. `None` for a session that halts threads only once.
+    /// The shared state and the observer callback, if the session traces the process continuously. `None` for a session
+    /// that stops threads only once.
     lasting: Option<(Arc<TracerState>, Observer)>,
     threads: BTreeMap<u32, Thread>,
     /// The interrupted system calls that are being repeated, by thread id.
     repeats: BTreeMap<u32, Repeat>,
-    /// Whether the process is still in the initial SIGSTOP in which it waited for the tracer to attach.
+    /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the tracer to attach.
     is_held: bool,
     /// Whether each thread is detached at its next stop.
     is_leaving: bool,
@@ -52,23 +54,24 @@ pub(super) struct Session {
     is_quiet: bool,
     /// The signals that have arrived since the last round.
     signals: u64,
-    /// When the tracer reattaches to the threads from which it detached because they handled too many faults.
+    /// The time at which the tracer reattaches to threads that exceeded the fault limit.
     rest_ends: Option<Instant>,
-    /// The id of the last thread that was sampled in the rotation.
+    /// The id of the last thread that was sampled in round-robin order.
     turn: u32,
 }
 
 #[derive(Default)]
 struct Thread {
-    /// Whether the thread is known to belong to the traced process. The kernel also attaches new processes that `clone`
-    /// creates.
+    /// Whether the thread is known to belong to the traced process. It may not, because the kernel also attaches the
+    /// tracer to new processes that `clone` creates.
     is_member: bool,
     /// Whether the thread has reached its exit stop, after which it never stops again.
     has_exited: bool,
     /// Whether a signal has ever interrupted a system call of this thread.
     is_exposed: bool,
     sleep: Sleep,
-    /// The thread's fault count since the last fault-free round, and the value of that count at the previous round.
+    /// The number of faults since the last round without a fault: first the current count, then the count at the
+    /// previous round.
     faults: (u32, u32),
 }
 
@@ -111,8 +114,8 @@ impl Session {
         while !self.is_refused {
             let now = Instant::now();
             if next_round <= now {
-                // When the session is over, exiting this thread detaches the remaining idle threads without waking
-                // them.
+                // If the session is over, leave the loop. The tracing thread then exits, which detaches the remaining
+                // idle threads without waking them.
                 if !self.round() {
                     break;
                 }
@@ -153,7 +156,7 @@ impl Session {
         self.record(|facts| facts.is_stopped = false);
     }
 
-    /// Stops threads, and holds them for as long as the requester needs.
+    /// Stops the requested threads, and keeps them stopped until the requester releases them.
     pub(super) fn halt(&mut self, request: HaltRequest) {
         // Ask all threads to stop before waiting for any of them.
         let mut running = request.tids.clone();
@@ -206,7 +209,7 @@ impl Session {
     }
 
     fn seize_all(&mut self) {
-        // Repeat until no new thread is found, since a thread may have started another one before it was attached.
+        // Repeat until no new thread is found, because a thread that is not yet attached can start further threads.
         while Inspected(self.pid).threads().filter(|tid| self.seize(*tid)).count() > 0 {}
     }
 
@@ -229,8 +232,9 @@ impl Session {
 
     /// Checks whether a thread has stopped or exited.
     ///
-    /// Any thread of this process can consume the report of a stop by waiting for any child. This function also detects
-    /// such a stop. It then ends the tracing, since the tracer and the waiting thread would keep disturbing each other.
+    /// Another thread of this process may call `waitpid` for any child, and so consume a stop that was meant for the
+    /// tracer. This function detects such a lost stop too. It then ends the tracing, because the two threads would keep
+    /// disturbing each other.
     fn poll(&mut self, tid: u32) -> Option<Waited> {
         ptrace::poll(tid).or_else(|| {
             let stop = ptrace::current_stop(tid)?;
@@ -263,8 +267,8 @@ impl Session {
             self.leave(None);
         }
         if self.repeats.contains_key(&stop.tid) {
-            // Any signal here other than SIGSTOP is one that the process ignores. Discard it now, so that it cannot
-            // reach a handler that is installed in the meantime.
+            // At this point, any signal other than SIGSTOP is a signal that the process ignores. Discard it now.
+            // Otherwise it could reach a handler that the process installs before the signal is delivered.
             let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
             self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
         } else if self.is_leaving {
@@ -294,8 +298,8 @@ impl Session {
                 self.is_held &= stop.tid != self.pid;
                 self.record(|facts| facts.is_stopped = false);
             }
-            // These signals are not recorded. SIGPIPE goes to a thread that is running anyway, and SIGCONT ends the
-            // initial stop and every pause.
+            // These signals are not recorded. SIGPIPE wakes no thread, because its target is already running. SIGCONT
+            // is expected, because it resumes the process after the initial stop and after every pause.
             StopCause::Signal(libc::SIGPIPE | libc::SIGCONT) | StopCause::Exit | StopCause::Call => {}
             StopCause::Signal(signal) => {
                 if self.signals & set_of(&[signal]) == 0 && is_ignored(stop.tid, signal) {
@@ -306,7 +310,8 @@ impl Session {
         }
     }
 
-    /// Hides the stop from the thread's system call, unless the call would have been interrupted even without a tracer.
+    /// Restarts the thread's system call if this stop has interrupted it. An interruption that would also have happened
+    /// without a tracer is kept.
     fn repair(&mut self, stop: &Stop) {
         let (pid, tid, is_held) = (self.pid, stop.tid, self.is_held);
         let repeat = self.repeats.remove(&tid);
@@ -322,7 +327,7 @@ impl Session {
             (_, Some(repeat)) => return repeat.at_signal(tid),
             (_, None) => match Call::read(tid).filter(|call| blocking::is_cut_short(tid, call)) {
                 Some(call) if is_needless() => self.begin_repeat(stop, call),
-                // Mark the call as finished, so that the SIGCONT after a stop does not undo the interruption.
+                // Mark the system call as finished. Otherwise a later SIGCONT would undo the interruption.
                 Some(call) => return call.finished().write(tid),
                 None => None,
             },
@@ -345,8 +350,8 @@ impl Session {
             {
                 self.leave(Some(Difference::InterruptedCall));
             }
-            // Other failed repairs are not reported: threads are halted only after a failure, so a halt cannot be its
-            // cause.
+            // Other interruptions that could not be hidden are not reported. Threads are halted only after a test has
+            // failed, so a halt cannot have caused that failure.
             Repair::Failed | Repair::Done => {}
         }
         None

@@ -1,4 +1,4 @@
-//! The state and the messages that a tracing thread shares with its users.
+//! The state and the messages that a tracing thread shares with the threads that control it.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -18,16 +18,16 @@ pub(super) struct TracerState {
 /// What a tracer knows about its process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {
-    /// Whether a signal has stopped the process. Only the tracer knows, since the kernel shows the same state for all
-    /// stops of a traced process.
+    /// Whether a signal has stopped the process. Only the tracer can tell, because `/proc` shows the same state for
+    /// every kind of stop of a traced process.
     pub(crate) is_stopped: bool,
-    /// Whether any thread has run untraced for a while, so that the tracer may have missed a signal.
+    /// Whether any thread has run untraced for a while. If so, the tracer may have missed a signal.
     pub(crate) has_gaps: bool,
     /// The most serious effect that tracing has had.
     pub(crate) difference: Option<Difference>,
 }
 
-/// An effect of tracing on a process, from the least to the most serious.
+/// A side effect of tracing on a process. The variants are ordered from the least to the most serious.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Difference {
     /// The process received this signal, which it ignores. Without a tracer, the kernel would have discarded the
@@ -37,7 +37,8 @@ pub(crate) enum Difference {
     ManyFaults,
     /// A system call was interrupted, and the tracer could not hide that.
     InterruptedCall,
-    /// Another thread of this process waited for any child, and consumed a stop report that was meant for the tracer.
+    /// Another thread of this process called `waitpid` for any child, and consumed a stop that was meant for the
+    /// tracer.
     ForeignWait,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct HaltRequest {
     answer: mpsc::Sender<Halt>,
 }
 
-/// Stopped threads. They run again when this is dropped, or when this process is killed.
+/// A guard that keeps threads stopped. They resume when the guard is dropped, or when this process is killed.
 pub(crate) struct Halt {
     pub(crate) threads: Vec<(u32, Registers)>,
     /// The threads that were asked to stop, and have not stopped in time.
@@ -87,8 +88,8 @@ impl Drop for Halt {
     fn drop(&mut self) {
         let (resumed, end) = mpsc::channel();
         if self.release.send(resumed).is_ok() {
-            // Wait until the tracing thread has resumed the threads and dropped the sender. Another halt could not
-            // attach to them before that.
+            // Wait until the tracing thread has resumed the threads, which it signals by dropping the sender. Until
+            // then, another halt could not attach to these threads.
             let _ = end.recv_timeout(READ);
         }
     }

@@ -1,11 +1,11 @@
-//! Estimates when a thread began to block in its current system call, which the kernel does not report.
+//! Estimates when a thread began to block in its current system call. The kernel does not report that time.
 
 use std::time::Instant;
 
 use crate::os::thread::ThreadStatus;
 
-/// The last wait in which a thread was observed: the thread's count of voluntary context switches, and the time when
-/// that count was first seen.
+/// The most recent observation of a blocked thread: its count of voluntary context switches, and the time when that
+/// count was first seen.
 #[derive(Default)]
 pub(super) struct Sleep(Option<(u64, Instant)>);
 
@@ -18,8 +18,8 @@ impl Sleep {
         }
     }
 
-    /// Returns a time at which the thread was already in the wait that has just been interrupted. The thread must have
-    /// just stopped for its tracer.
+    /// Returns the earliest time at which the thread was seen blocked in the interrupted system call. Call this only
+    /// directly after a ptrace stop of the thread.
     pub(super) fn began(&self, tid: u32) -> Option<Instant> {
         // The ptrace stop itself adds one voluntary context switch.
         self.0

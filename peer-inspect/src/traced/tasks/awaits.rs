@@ -46,8 +46,8 @@ pub(super) fn frame(
     if is_users_file(file, root) || !is_users_file(own, root) {
         return Some((StackFrame::at(function, &format!("{file}:{line}"), root), None));
     }
-    // `select!` and `join!` are defined in files named after them. Search the function's source for the line that uses
-    // the macro.
+    // Tokio defines `select!` and `join!` in files with those names, so the file name gives the macro's name. Search
+    // the function's source for the line that uses the macro.
     let name = format!("{}!", Path::new(file).file_stem()?.to_str()?.trim_end_matches("_mod"));
     let earlier = (FIRST_AWAIT..state).filter_map(declared).filter(|(other, _)| other == file).count();
     let (source, body) = (fs::read_to_string(own).unwrap_or_default(), *start..=declared(1)?.1);
@@ -57,8 +57,8 @@ pub(super) fn frame(
     Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
 }
 
-/// The source code of a user function, up to its current `await`. It is needed because a future keeps the bytes of
-/// dropped and moved variables.
+/// The source code of a user function, up to its current `await`. The source shows which variables were dropped or
+/// moved. The future's memory does not, because it keeps their bytes.
 pub(super) struct Code {
     source: String,
     lines: RangeInclusive<u64>,

@@ -46,8 +46,8 @@ impl DwarfEntry {
         operations.next().ok()?.filter(|_| matches!(operations.next(), Ok(None)))
     }
 
-    /// Returns the operations of the entry's location expression, if one expression applies throughout the entry's
-    /// scope.
+    /// Returns the operations of the entry's DWARF location expression. Returns `None` unless a single expression
+    /// applies throughout the entry's scope.
     pub(super) fn location(&self) -> Option<Vec<Operation<Data>>> {
         let mut operations = self.entry.attr(gimli::DW_AT_location)?.exprloc_value()?.operations(self.unit.encoding());
         std::iter::from_fn(|| operations.next().transpose()).collect::<Result<_, _>>().ok()
@@ -174,8 +174,8 @@ impl Entries {
         self.get(id)
     }
 
-    /// Returns the entry's abstract origin, or else the entry itself. If a function is also inlined, its names and
-    /// types are in the abstract origin.
+    /// Returns the entry that `DW_AT_abstract_origin` refers to, or else the entry itself. For a function that is
+    /// inlined somewhere, only that entry has the names and types.
     pub(super) fn origin(&self, entry: DwarfEntry) -> DwarfEntry {
         entry.reference(gimli::DW_AT_abstract_origin).and_then(|id| self.get(id)).unwrap_or(entry)
     }

@@ -30,8 +30,8 @@ const SOCKETS: [&str; 4] =
 /// The type of the state shared by all streams of an HTTP/2 connection.
 const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
 
-/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function whose async block
-/// is the task that runs it.
+/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the function that spawns the
+/// task for that future.
 const ASYNC_CALL: &str = "node::async_call::AsyncCall";
 pub(super) const START_CALL: &str = "node::call::start::";
 
@@ -51,8 +51,8 @@ pub(super) struct TaskLayout {
     pub(super) alignment: u64,
     pub(super) state: u64,
     pub(super) vtable: u64,
-    /// The offset of the owning runtime's id. The id is zero in the copies that `spawn` leaves on a stack, and in
-    /// `spawn_blocking` tasks.
+    /// The offset of the id of the runtime that owns the task. The id is zero in `spawn_blocking` tasks, and in the
+    /// stale copies of a task that `spawn` leaves on a stack.
     pub(super) owner: u64,
     /// The offset of `poll` in the vtable.
     pub(super) poll: u64,
@@ -68,7 +68,7 @@ pub(super) enum Unreadable {
 }
 
 impl TaskLayout {
-    /// The layout of the tasks that the function at `poll` runs.
+    /// Returns the layout of the tasks whose `poll` function is at the address `poll`.
     pub(super) fn of(types: &mut Types, poll: u64) -> Result<Self, Unreadable> {
         let function = types.entries.at_address(poll).ok_or(Unreadable::NoTypes)?;
         let locals = types.entries.origin(function).below(3, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]);
@@ -91,21 +91,22 @@ impl TaskLayout {
 #[derive(Clone, Copy)]
 pub(super) struct Route(pub(super) u64, pub(super) u64);
 
-/// What a library value reveals about the task that contains it.
+/// What a value of a known library type, such as a lock guard, reveals about the task that contains it.
 #[derive(Clone, Copy)]
 pub(super) enum Meaning {
     /// The task waits, perhaps for something that another task holds.
     Wait(WaitKind, Option<Route>),
-    /// The task waits for a `JoinSet`. Following the routes in sequence leads to one task in the set.
+    /// The task waits for a `JoinSet`. Applying each `Route` in turn gives the address of one task in the set.
     Children([Route; 3]),
     /// The task holds a lock guard, a semaphore permit, or the sender for a reply.
     Hold(Route),
-    /// The task holds a channel receiver. The routes lead to the channel's capacity semaphore, if it is bounded, and to
-    /// its message and sender counts.
+    /// The task holds a channel receiver. `capacity` locates the semaphore of a bounded channel. The other fields
+    /// locate the counts of sent messages, received messages and senders.
     Receiver { capacity: Option<Route>, sent: Route, received: Route, senders: Route },
     /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for it.
     Socket { descriptor: u64, is_awaited: bool },
-    /// The task holds an HTTP/2 request: the route to its connection's shared state, and the offset of its stream id.
+    /// The task holds an HTTP/2 request. `multiplexer` locates the connection's shared state, and `id` is the offset of
+    /// the stream id.
     Stream { multiplexer: Route, id: u64 },
     /// The task holds the state shared by all streams of an HTTP/2 connection.
     Multiplexer(Route),
@@ -115,8 +116,8 @@ pub(super) enum Meaning {
 /// positions.
 #[derive(Clone, Copy)]
 pub(super) struct Queue {
-    /// The routes from the receiver to its current block pointer (`head`), and to the position of its next message
-    /// (`position`).
+    /// `head` locates the pointer to the receiver's current block. `position` locates the position of the next message.
+    /// Both start from the receiver.
     pub(super) head: Route,
     pub(super) position: Route,
     /// The offsets of a block's fields: its first position, the pointer to the next block, the bitmap of filled slots,
@@ -160,7 +161,7 @@ fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> O
     Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
 }
 
-/// Returns what it means for a task to await a value of this type.
+/// Returns what a task is waiting for when it awaits a value of this type.
 pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let (kind, resource) = match of.path.as_str() {
         "tokio::sync::batch_semaphore::Acquire" => {
@@ -202,7 +203,7 @@ pub(super) fn of_function(path: &str) -> Option<WaitKind> {
     }
 }
 
-/// Returns what it means for a task to own a value of this type.
+/// Returns which resource a task holds when it owns a value of this type.
 pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
     let held = match of.path.as_str() {
@@ -243,15 +244,15 @@ fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
     types.find((0, socket), &|it| it.name == "OwnedFd").map(|(offset, _)| offset)
 }
 
-/// Returns whether a value of this type normally survives its method calls. For other types, a method call may consume
-/// the value and release what it holds.
+/// Returns whether the methods of this type normally only borrow the value. For other types, a method may take `self`
+/// and release the resources that the value holds.
 pub(super) fn survives_calls(of: &Type) -> bool {
     let libraries = ["std::sync::", "tokio::sync::", "lock_api::", "crossbeam_channel::", "dashmap::"];
     of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
 }
 
-/// Returns whether this type is a "carrier", which carries requests over a connection. A carrier contains a socket or a
-/// stream, and a handler or the sender for a reply.
+/// Returns whether this type is a "carrier": a hyper or h2 type that transports requests over a connection. A carrier
+/// contains a socket or an HTTP/2 stream. It also contains either a request handler or the sender for a reply.
 pub(super) fn is_carrier(of: &Type) -> bool {
     [
         "hyper::proto::h1::dispatch::Dispatcher",
@@ -274,7 +275,8 @@ pub(super) fn has_handlers(of: &Type) -> bool {
     ["hyper::proto::h1::dispatch::Server", "hyper::proto::h2::server::H2Stream"].contains(&of.path.as_str())
 }
 
-/// Returns whether to follow this pointer, because its target belongs to the task that holds the pointer.
+/// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such pointers are
+/// followed.
 pub(super) fn is_followed(pointer: &Type) -> bool {
     let unique = ["alloc::boxed::Box<", "&mut ", "*mut futures_util::stream::futures_unordered::task::Task<"];
     // Follow shared pointers to sockets too, because the read and write halves of a connection share the socket.

@@ -1,5 +1,5 @@
-//! Reduces a type to a plan: the few offsets that need to be read. A plan is computed once, and reused for all tasks of
-//! that type.
+//! Compiles a type's debug information into a `Plan`: the few offsets that must be read from a value to find its waits
+//! and resources. A plan is computed once, and reused for all tasks of that type.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -24,7 +24,8 @@ pub(super) enum Role {
     Owned,
     /// Like `Owned`, but the value may since have been moved elsewhere.
     Moved,
-    /// The fields of a carrier (a library value that carries requests over a connection).
+    /// The value is a library future that transports requests over a connection (a "carrier"). Its fields count as
+    /// awaited.
     Carried,
     /// The future of an async function, suspended in the state with this index.
     Suspended(usize),
@@ -40,7 +41,8 @@ pub(super) struct Plan {
 pub(super) enum Step {
     /// A value of a known library type, with the type's name.
     Known(Meaning, &'static str),
-    /// The offset and the size of the discriminant, and the variant for each value.
+    /// An enum: the offset and size of its discriminant, and the plan for the variant that each discriminant value
+    /// selects.
     Enum((u64, u64), Vec<(Option<u64>, Option<&'static Plan>)>),
     Pointer(&'static Plan),
     /// The offsets of the two parts of a pointer to a trait object.
@@ -63,7 +65,7 @@ pub(super) enum Step {
     Handler,
     /// A library value that carries requests over a connection.
     Carrier(&'static Plan),
-    /// The receiver of a channel, and the plan for a message.
+    /// The receiver of a channel: the layout of its queue, and the plan for reading one message.
     Messages(Queue, &'static Plan),
 }
 
@@ -83,12 +85,13 @@ impl Plans {
         self.known.entry((of, role)).or_insert_with(|| Box::leak(Box::new(Plan { of, role, steps: OnceLock::new() })))
     }
 
-    /// Returns whether `task` is the plan of a task that runs a remote function.
+    /// Returns whether the task type that this plan reads is the type that runs remote functions.
     pub(super) fn is_call(&mut self, task: &Plan) -> bool {
         own_code::mentions(self.types.get(task.of).name, library::START_CALL)
     }
 
-    /// Returns the plan for the trait objects whose vtable is at this file address.
+    /// Returns the plan for reading the concrete type behind a trait object. `vtable` is the address of its vtable in
+    /// the executable file.
     pub(super) fn of_object(&mut self, vtable: u64) -> Option<&'static Plan> {
         if let Some(known) = self.objects.get(&vtable) {
             return *known;

@@ -47,8 +47,8 @@ pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> 
     use_of(&used.collect::<Vec<_>>().join("\n"), name, 1..=u64::MAX) == Use::Moved
 }
 
-/// Whether the variable `name` is dropped on every path to the statement in the last of these lines. That is the case
-/// if an enclosing block calls `drop` on the variable, and no statement in between mentions it. Blocks are inferred
+/// Whether the variable `name` is certain to have been dropped when the last of these lines runs. That is the case if
+/// an enclosing block calls `drop` on the variable, and no later statement mentions the variable. Blocks are inferred
 /// from the indentation.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {
     let code: Vec<&str> = code(source, &lines).map(str::trim_end).filter(|line| !line.is_empty()).collect();

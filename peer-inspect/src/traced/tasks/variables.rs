@@ -11,7 +11,7 @@ use crate::traced::thread::Call;
 /// The DWARF register numbers of the stack pointer and the frame pointer.
 const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
 
-/// A variable that is in scope where a function waits, and that the function has not dropped or moved.
+/// A live local variable of a waiting function. It is in scope, and has not been dropped or moved.
 pub(super) struct Variable {
     pub(super) of: Id,
     /// Whether a method was called on the variable. Such a call may have consumed it, like a `commit` that takes
@@ -25,7 +25,7 @@ pub(super) struct Variable {
 }
 
 impl Variable {
-    /// Returns the live variables of a call. `base` is the load base of the executable in the process.
+    /// Returns the live variables of the stack frame `call`. `base` is the load base of the executable in the process.
     pub(super) fn all(entries: &mut Entries, call: &Call, base: u64) -> Option<Vec<Self>> {
         let (function, line) = (entries.at_address(call.start.checked_sub(base)?)?, call.users_line?);
         let frame = frame_register(&function)?;

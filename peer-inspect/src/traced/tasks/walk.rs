@@ -18,8 +18,8 @@ const ELEMENTS: u64 = 64;
 const BLOCKS: usize = 8;
 const QUEUED_VALUES: u32 = 1000;
 
-/// Interned frame lists, which identical tasks share. The key consists of the addresses of the callee name and the
-/// frames.
+/// Interned lists of stack frames, which identical tasks share. The key is a list of pointers: one to the name of the
+/// awaited function, and one to each frame.
 pub(super) type Interned = BTreeMap<Vec<usize>, Arc<[StackFrame]>>;
 
 /// Context that a value inherits from the futures that enclose it.
@@ -100,7 +100,8 @@ impl<'a> Walk<'a> {
             Step::Handler => around.is_handler = true,
             Step::Carrier(plan) => self.carrier(plan, at, *around),
             Step::Messages(queue, plan) => {
-                // Give the queue a separate budget, so that a long queue cannot use up the task's budget.
+                // Read the queue with a separate limit on the number of values. Otherwise a long queue could use up the
+                // limit for the whole task.
                 let (holds, left) = (self.holds.len(), self.left);
                 self.left = QUEUED_VALUES.min(left / 4);
                 let budget = self.left;
@@ -134,8 +135,11 @@ impl<'a> Walk<'a> {
         Some(())
     }
 
-    /// Reads a carrier, and attributes its connection to its request handlers. If it has no handlers, the carrier
-    /// itself becomes an actor, which links the tasks that wait for its replies to the other end of the connection.
+    /// Reads a library future that transports requests over a connection (a "carrier"). Each request handler inside it
+    /// is recorded as holding the connection.
+    ///
+    /// A carrier without handlers becomes an actor itself. In the wait-for graph, that actor links the tasks that await
+    /// its replies to the other end of the connection.
     fn carrier(&mut self, plan: &'static Plan, address: u64, around: Around) {
         let (holds, waits, found) = (self.holds.len(), self.waits.len(), self.found.len());
         self.value(plan, address, around);
