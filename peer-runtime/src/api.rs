@@ -1,4 +1,4 @@
-//! The start options, the events that a peer reports to its owner, and the verdict on the exit of a peer.
+//! The start options, the events that a peer reports, and the rules that decide whether a peer's exit fails the test.
 
 pub(crate) mod look;
 pub(crate) mod observation;

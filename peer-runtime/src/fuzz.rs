@@ -1,5 +1,5 @@
-//! Fuzz targets: one function per decoder, each accepting arbitrary bytes. The fuzzers in `fuzz/` and the bounded tests
-//! call them.
+//! Fuzz targets: one function per decoder, each accepting arbitrary bytes. The fuzzers in `fuzz/` call them. The unit
+//! tests also call them, with a limited number of inputs.
 //!
 //! Each function checks the invariants of its decoder, and panics if an invariant is violated. It returns whether the
 //! decoder accepted anything, so that the tests can detect a stale corpus. The first bytes of an input choose the
@@ -37,7 +37,7 @@ pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
 
-// This target is not in `TARGETS`, because the bounded tests are built without the types that it reads.
+// This target is not in `TARGETS`, because the build of the unit tests lacks the types that the target reads.
 #[cfg(all(fuzzing, stacks))]
 pub use peer_inspect::garbage::tasks;
 

@@ -1,6 +1,8 @@
-//! The test harness. In the chain `declare` <- `outcome` <- `event` <- `plan` <- `run`, each module imports only the
-//! modules to its left. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test`
-//! supports the tests that libtest runs itself, and `ending` cleans up at process exit.
+//! The test harness.
+//!
+//! The core modules are layered in this order: `declare`, `outcome`, `event`, `plan`, `run`. None of them imports a
+//! later one. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test` supports the
+//! tests that libtest runs itself, and `ending` cleans up at process exit.
 
 mod awaits;
 #[cfg(feature = "harness")]

@@ -10,8 +10,8 @@ pub use remote::read_returned;
 pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
 
-/// The separator before the list of similar functions in the text of [`Refusal::Undef`]. Already released nodes send
-/// the list only in this form.
+/// In the text of [`Refusal::Undef`], this separator precedes the list of similar functions. Do not change it: nodes
+/// built with earlier releases use it too.
 const SIMILAR: &str = "; similar: ";
 
 /// Every `#[remote]` function that is linked into this executable.
@@ -36,8 +36,8 @@ pub struct SourceLocation {
     pub line: u32,
     /// The column number, starting at 1.
     pub column: u32,
-    /// The line and column inside the macro definition, if a macro generated the item. Used to order the items from one
-    /// macro call.
+    /// If a macro generated the item, the line and column inside the macro's definition. All items from one macro call
+    /// have the same `line` and `column`, so this field orders them.
     pub written: (u32, u32),
 }
 
@@ -131,7 +131,8 @@ fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
     (items.next(), items.next())
 }
 
-/// Lists the functions that have the wanted name in other modules, as a suffix for the error message.
+/// Formats the end of the error message for an unknown function: a list of the functions that have the same name in
+/// other modules.
 fn similar(wanted: &Function<'_>) -> String {
     let Function::Named { name, .. } = wanted else { return String::new() };
     let others: Vec<_> = functions()

@@ -1,8 +1,10 @@
 //! The protocol between an origin and its peers. This code does no I/O, and no input can make it panic.
 //!
-//! Both directions carry frames: four bytes of big-endian length, then a message. A message is a header ([`message`],
-//! postcard) and a payload, which is the rest of the frame, in an encoding of its own. On standard output, all bytes
-//! before [`MAGIC`] and after a [`message::ToOrigin::Bye`] are text for the console.
+//! Both directions carry frames. A frame is a four-byte big-endian length, followed by a message. A message starts with
+//! a postcard-encoded header (see [`message`]). The rest of the frame is the payload, which has its own encoding.
+//!
+//! A peer's standard output also carries console text: all bytes before [`MAGIC`], and all bytes after a
+//! [`message::ToOrigin::Bye`].
 //!
 //! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`, `Halt`, `Shutdown`,
 //! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`.

@@ -1,8 +1,8 @@
-//! Records what a test has observed about a peer, and distinguishes errors that reach the test from errors that this
-//! crate consumes.
+//! Records what a test has observed about a peer, such as its exit status or a failed call.
 //!
-//! An error that a history records, or that the nemesis or a cleanup receives, never reaches the assertions of the test.
-//! So it is not an observation. [`is_for_test`] is the only place that decides this.
+//! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead: a
+//! history records them, or the nemesis or a cleanup receives them. [`is_for_test`] is the only place that tells the
+//! two cases apart.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,7 +45,7 @@ impl Observations {
 pub(crate) enum Poller {
     /// The body of a test or of an init hook.
     Body,
-    /// A history or the nemesis.
+    /// This library's code that records a history or runs the nemesis.
     Library,
     /// Any other task or thread. It may be working for the test body or for this crate.
     Unknown,
@@ -55,7 +55,8 @@ thread_local! {
     static POLLER: Cell<Poller> = const { Cell::new(Poller::Unknown) };
 }
 
-/// Counts the history operations and cleanups of one scope that are in progress.
+/// Counts the operations in progress that consume errors instead of passing them to the test. These are the history
+/// operations and the cleanups of one scope.
 #[derive(Debug, Default)]
 pub(crate) struct Consumers {
     all: AtomicUsize,
@@ -63,7 +64,8 @@ pub(crate) struct Consumers {
     of_body: AtomicUsize,
 }
 
-/// Whether an error that the calling code receives now will reach the test. Returns `false` if that is uncertain.
+/// Whether the test's own code will see an error that is returned to the current caller. Returns `false` if that is
+/// uncertain.
 pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
     match POLLER.get() {
         Poller::Library => false,

@@ -80,7 +80,8 @@ pub struct StartOptions {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
     pub(crate) clears_env: bool,
-    /// A setting of the original `Command` that peers do not support. If there is one, the start fails.
+    /// If these options were converted from a `Command`, a setting of that `Command` that peers do not support. Such a
+    /// setting makes the start fail.
     pub(crate) unsupported: Option<command::Unsupported>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
@@ -94,14 +95,14 @@ pub struct StartOptions {
     pub(crate) input: Input,
     pub(crate) separate_stderr: bool,
     pub(crate) frame_limit: Option<usize>,
-    /// The boolean options that were explicitly set to `false`. A restart treats an omitted option as unchanged, so the
-    /// two cases must be distinguishable.
+    /// The names of the boolean options that were explicitly set to `false`. A restart needs this list to tell `false`
+    /// from an omitted option, which keeps its previous value.
     pub(crate) turned_off: Vec<&'static str>,
     /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
     /// restarts.
     pub(crate) serial: u64,
-    /// The name that the test's source code uses for the peer. Only the harness sets it, and the start removes it from
-    /// the options.
+    /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
+    /// takes the label out of the options.
     pub(crate) label: Option<Arc<str>>,
 }
 
@@ -120,16 +121,17 @@ impl StartOptions {
         self
     }
 
-    /// Sets whether the host in the node's name includes its domain. Default: whether `host` has one. OTP's
-    /// `longnames`.
+    /// Sets whether the host part of the node's name includes the domain. Default: `true` if the option `host` contains
+    /// a domain. OTP's `longnames`.
     pub fn longnames(mut self, longnames: bool) -> Self {
         self.longnames = Some(longnames);
         self
     }
 
-    /// Sets the part of the node name after `@`, which is otherwise the name of this machine. The value is only a label
-    /// and does not select a machine. If `name` is not set, the node uses the part before `@` of its origin's name.
-    /// OTP's `host`.
+    /// Sets the part of the node name after `@`. Default: the name of this machine. OTP's `host`.
+    ///
+    /// The value only names the node; it does not choose the machine on which the node runs. If you set `host` but not
+    /// `name`, the part before `@` is the same as in the origin's name.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.host = Some(host.into());
         self
@@ -137,8 +139,8 @@ impl StartOptions {
 
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
     ///
-    /// Without this option, a test fails if a linked peer crashed and the test did not notice. Every value, even
-    /// `Stop`, turns that check off for this peer, unless [`crashes`](Self::crashes) is set, too.
+    /// By default, a test fails if a linked peer crashed and the test did not notice. Setting `peer_down` to any value,
+    /// even `Stop`, turns that check off for this peer. To keep the check, also set [`crashes`](Self::crashes).
     pub fn peer_down(mut self, peer_down: PeerDown) -> Self {
         self.peer_down = Some(peer_down);
         self
@@ -151,15 +153,16 @@ impl StartOptions {
         self
     }
 
-    /// Names the ports of the peer, for [`Peer::port`](crate::Peer::port). The peer learns them only from its arguments
-    /// or its environment. Default: none. OTP has no such option.
+    /// Gives names to the peer's ports, so that the test can look them up with [`Peer::port`](crate::Peer::port). This
+    /// option does not tell the peer about the ports: pass them in its arguments or its environment. Default: none. OTP
+    /// has no such option.
     pub fn ports<N: Into<String>>(mut self, ports: impl IntoIterator<Item = (N, u16)>) -> Self {
         self.ports = NamedPorts(ports.into_iter().map(|(name, port)| (name.into(), port)).collect());
         self
     }
 
     /// Starts the peer on another host: over `ssh`, in a container, or in a batch job. Default: this machine, or a host
-    /// listed in the variable `PEER_PLACEMENT`. In OTP, `exec` covers part of this.
+    /// listed in the environment variable `PEER_PLACEMENT`. The closest option in OTP is `exec`.
     ///
     /// Needs the feature `hosts`. The start fails with `is_boot_failed` if the feature is disabled, or if the host
     /// cannot be reached.
@@ -183,9 +186,9 @@ impl StartOptions {
     /// Starts another executable as the node, instead of the origin's own executable. Pass a path, a name in `PATH`, or
     /// a pair of a program and its leading arguments, such as `("ssh", ["host", "mydb"])`. OTP's `exec`.
     ///
-    /// The `main` of that executable must call [`node::enter`](crate::node::enter), and then runs concurrently with the
-    /// node. The `main` of a test executable never runs in a node, even if a wrapper command such as `("env", ["-i",
-    /// path])` starts it.
+    /// The executable's `main` must call [`node::enter`](crate::node::enter). The rest of `main` then runs concurrently
+    /// with the node. A test executable is an exception: its `main` never runs in a node, even if a wrapper command
+    /// such as `("env", ["-i", path])` starts it.
     ///
     /// The start fails with `is_boot_failed` if the executable cannot run or does not become a node.
     ///
@@ -248,7 +251,8 @@ impl StartOptions {
     /// with SIGTERM; see [`Shutdown`].
     ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready. It fails with
-    /// `is_bad_option` if an option is set that only nodes have: `exec`, `connection`, `detached`, `frame_limit`.
+    /// `is_bad_option` if you also set an option that applies only to nodes: `exec`, `connection`, `detached` or
+    /// `frame_limit`.
     ///
     /// See [`Ready`] for an example.
     pub fn program(mut self, program: impl Into<Exec>) -> Self {
@@ -274,8 +278,8 @@ impl StartOptions {
 
     /// Sets when a [`program`](Self::program) counts as started. Default: [`Ready::Spawned`]. OTP has no such option.
     ///
-    /// A server started with [`exec`](Self::exec) counts as started once it has reported itself as started and this
-    /// condition holds.
+    /// The option also applies to a node that is started with [`exec`](Self::exec). Such a node must both report that
+    /// it has started and satisfy this condition.
     pub fn ready(mut self, ready: Ready) -> Self {
         self.ready = Some(ready);
         self
@@ -342,7 +346,7 @@ impl StartOptions {
     /// origin's directory. OTP has no such option; it is named after
     /// [`Command::current_dir`](std::process::Command::current_dir).
     ///
-    /// Like [`env`](Self::env), it is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
+    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
     pub fn current_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.current_dir = Some(directory.into());
         self
@@ -353,7 +357,7 @@ impl StartOptions {
     /// [`restart`](crate::Peer::restart) keeps its files. The directory is removed or kept together with the scope's
     /// directory. Default: `false`. OTP has no such option.
     ///
-    /// Like [`env`](Self::env), it is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
+    /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
     pub fn own_dir(mut self, own_dir: bool) -> Self {
         self.own_dir = own_dir;
         self.turned_off.extend((!own_dir).then_some("own_dir"));
@@ -370,8 +374,9 @@ impl StartOptions {
         self
     }
 
-    /// Lets the test fill the peer's disk. Implies [`disk`](Self::disk). Every `write` system call of the peer then
-    /// waits for the origin, even a write to a socket. Default: `false`. OTP has no such option.
+    /// Allows the test to simulate a full disk for this peer. Implies [`disk`](Self::disk). The origin then intercepts
+    /// every `write` system call of the peer, even a write to a socket, which slows these calls down. Default: `false`.
+    /// OTP has no such option.
     pub fn fillable(mut self, fillable: bool) -> Self {
         self.fillable = fillable;
         self.turned_off.extend((!fillable).then_some("fillable"));
@@ -433,9 +438,9 @@ impl StartOptions {
         self
     }
 
-    /// Separates standard error from standard output, for a [`program`](Self::program) only. Then
-    /// [`Line::is_stderr`](crate::Line::is_stderr) distinguishes them, and the order between the two streams may be
-    /// lost. Default: `false`. OTP has no such option.
+    /// Captures standard error separately from standard output, so that [`Line::is_stderr`](crate::Line::is_stderr) can
+    /// tell them apart. The relative order of lines from the two streams may then be lost. Valid only with the option
+    /// [`program`](Self::program). Default: `false`. OTP has no such option.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -468,7 +473,7 @@ impl StartOptions {
         inherited.map(|(name, _)| (name, EnvValue::Remove)).chain(self.env.iter().cloned()).collect()
     }
 
-    /// Rejects the settings of the original `Command` that a peer does not support.
+    /// Fails if these options were converted from a `Command` with a setting that peers do not support.
     fn verify_command(&self) -> Result<(), Error> {
         if let Some(command::Unsupported { what, hint }) = self.unsupported {
             return Err(Error::bad_option(format!("the `Command` has {what}, which a peer cannot have")).hint(hint));
@@ -525,8 +530,8 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | `uid`, `gid`, `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
-/// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so `peer`
-/// reads them from that output. For tokio's `Command`, pass `command.as_std()`.
+/// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so this
+/// library reads them from that output. For tokio's `Command`, pass `command.as_std()`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -565,7 +570,7 @@ impl From<Command> for StartOptions {
     }
 }
 
-/// Shows on one line the options that differ from the defaults, as in `ct_peer!({ .. })`.
+/// Shows the options that differ from the defaults. The output is one line, in the syntax of `ct_peer!({ .. })`.
 impl fmt::Display for StartOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let defaults = Self::default();

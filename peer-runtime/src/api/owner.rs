@@ -1,4 +1,5 @@
-//! The events that a control process, or a node, reports to its owner.
+//! The events that are reported to the owner of a peer, which is its scope. A node reports events about itself in the
+//! same way.
 //!
 //! The modules `origin` and `node` do not depend on scopes. They reach their owner only through these traits.
 
@@ -50,12 +51,12 @@ pub(crate) enum PeerEvent<'a> {
     Crashed { report: String, at: Instant, is_trap: bool },
     /// A reason why the test may prove less than it seems to, even if it passes.
     Caveat(Caveat),
-    /// The peer is down. The fields hold its full name, the reason and its last output. If this breaks a barrier, an
-    /// observation is added to `observations`.
+    /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
+    /// a result, the receiver of this event records that error in `observations`.
     Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
 }
 
 pub(crate) trait Owner: PeerEvents + BarrierGate {
-    /// Whether an error that the calling code receives now reaches the test.
+    /// Whether the test's own code will see an error that is returned to the current caller.
     fn errors_reach_test(&self) -> bool;
 }

@@ -14,7 +14,8 @@ pub(crate) struct HostAddress {
     pub(crate) has_own_loopback: bool,
 }
 
-/// The IP address of a peer whose option `env` changes `PEER_IP`, or that is in a test network. `None` for other peers.
+/// Returns the peer's IP address if its options determine it. That is the case if the option `env` sets or removes
+/// `PEER_IP`, or if the peer is in a test network.
 pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> {
     let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
         EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy())

@@ -30,8 +30,8 @@ pub(crate) struct UnexpectedExit {
 }
 
 impl UnexpectedExit {
-    /// Judges the exit from the observations so far. `default` is the test's crash policy, which applies if the peer
-    /// has none.
+    /// Decides how the exit affects the test, given what the test has observed so far. `default` is the test's crash
+    /// policy, which applies if the peer has no policy of its own.
     pub(crate) fn verdict(&self, is_late: bool, default: Crashes) -> Verdict {
         let (observed, policy) = (&self.observations.until(Instant::now()), self.policy.unwrap_or(default));
         verdict::judge(Facts { ending: &self.ending, is_tool: self.is_tool, is_late, observed, policy })
@@ -51,7 +51,8 @@ impl UnexpectedExit {
         format!("{what}: {}", self.ending.exit.explained(self.explanation.as_deref()))
     }
 
-    /// Whether this exit can explain a failure at `time`: it came earlier, and the test did not know of it.
+    /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
+    /// not noticed.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
         let observed = self.observations.until(time);
         let facts = Facts {

@@ -12,10 +12,11 @@ use crate::api::options::{Crashes, Signal};
 /// The exit reason of a process that SIGKILL killed.
 pub(crate) const KILLED: Reason = Reason::Killed(9);
 
-/// The exit reasons that count as success after a graceful stop request. The request itself may be SIGTERM.
+/// The exit reasons that count as success after a graceful stop request. Death by SIGTERM is included, because the
+/// request may have been sent as SIGTERM.
 const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Exited(128 + 15)];
 
-/// How a process exited, together with the signals, kill or stop that were requested before.
+/// How a process exited, and which requests (signal, kill or stop) it had received before it exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ending {
     /// The exit status, or the failure that made the origin give up on the process.
@@ -62,12 +63,13 @@ impl Ending {
     pub(crate) fn cause(&self) -> Cause {
         match (&self.requests.stop, &self.exit) {
             _ if self.is_by_kill() || self.is_by_signal() => Cause::Requested,
-            // The origin itself stopped the program, because its readiness probe cannot run.
+            // The origin itself stopped the process, because the command that checks its readiness could not run.
             (_, Reason::Stopped) => Cause::Requested,
             (None, Reason::Exited(0)) => Cause::Finished,
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
-            // A trap after a halt is not the server's fault: `exit` runs the destructors of C libraries while other
-            // threads still use those libraries.
+            // A processor trap, such as SIGSEGV, is a failure unless the node had already begun to call `exit`. `exit`
+            // runs the destructors of C libraries while other threads still use those libraries, so a trap at that
+            // point is not the node's fault.
             (Some(stop), exit) if exit.is_trap() && !stop.has_halted => Cause::FailedStop,
             (Some(stop), exit) if stop.must_succeed && !GRACEFUL.contains(exit) => Cause::FailedStop,
             (Some(_), _) => Cause::Requested,
@@ -103,8 +105,10 @@ impl Ending {
     }
 }
 
-/// Information about a peer that the test's own code has received. Stopping, killing, signalling, pausing, restarting
-/// and writing to a peer do not count as observations, whatever they return.
+/// Information about a peer that the test's own code has received.
+///
+/// The results of these operations never count as observations: stopping, killing, signalling, pausing or restarting a
+/// peer, and writing to its input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Observation {
     /// `gone()` or `state()` returned why the peer is down.
@@ -113,7 +117,8 @@ pub(crate) enum Observation {
     ExitStatus,
     /// The test read the output of the peer, or ended its input.
     Output,
-    /// A call, a wait for a line or a barrier failed because the peer is down.
+    /// An operation failed because the peer is down: a remote call, a wait for a line of output, or a wait at a
+    /// barrier.
     Error,
 }
 
@@ -121,7 +126,8 @@ pub(crate) enum Observation {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts<'a> {
     pub(crate) ending: &'a Ending,
-    /// Whether the peer is a tool: a program without `ready`, whose exit status is a result for the test to read.
+    /// Whether the peer is a tool, which means that it has the option `program` but not `ready`. The exit status of a
+    /// tool is a result for the test to read.
     pub(crate) is_tool: bool,
     /// Whether the process began to exit after its scope had started to end.
     pub(crate) is_late: bool,
@@ -150,12 +156,13 @@ pub(crate) fn judge(facts: Facts<'_>) -> Verdict {
     let (cause, has) = (ending.cause(), |observation| observed.contains(&observation));
     match cause {
         Cause::Requested | Cause::Finished => Verdict::NoCrash,
-        // At the end of a scope all peers stop at once, so one may fail because another one has gone.
+        // All peers stop at once when their scope ends, so a peer may fail just because another peer has already
+        // exited.
         _ if is_late && !ending.exit.is_trap() => Verdict::NoCrash,
         _ if is_tool && has(Observation::Output) && matches!(ending.exit, Reason::Exited(_)) => Verdict::NoCrash,
         _ if has(Observation::ExitStatus) => Verdict::Expected,
-        // Reading the reason does not excuse a failed stop, because the reason then says only that the peer was
-        // stopped.
+        // This rule covers only crashes. After a failed stop, the reason says only that the peer was stopped, so
+        // reading it does not tell the test about the failure.
         Cause::Crash if has(Observation::Reason) => Verdict::Expected,
         _ if policy == Crashes::Ignore => Verdict::Ignored,
         Cause::Crash if has(Observation::Error) => Verdict::Excused,

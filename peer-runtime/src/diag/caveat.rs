@@ -1,7 +1,8 @@
 //! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line for each caveat.
 //!
-//! Code that starts something that may have no effect, such as a fault, raises a [`Caveat`] immediately, and withdraws
-//! it once the effect has occurred. This way, an early return or a dropped future cannot lose the caveat.
+//! An injected fault, for example, may turn out to have no effect. So the code that injects the fault raises a
+//! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
+//! return or a dropped future cannot lose it.
 
 #![cfg_attr(not(all(feature = "faults", linux_backend)), allow(dead_code, reason = "most caveats are about faults"))]
 
@@ -19,13 +20,13 @@ const SHOWN: usize = 12;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
-    /// A history has operations that no check has seen.
+    /// A history contains operations that were never checked.
     UncheckedHistory { was_checked_before: bool },
     /// The nemesis ended before it injected this fault.
     FaultNotRun(String),
     /// This node ended with status 0 while the nemesis ran.
     NodeLeft(String),
-    /// This network fault did not affect any frame.
+    /// This network fault did not affect any traffic.
     NoTraffic(String),
     /// The network lost this many frames through overload, not through an injected fault.
     Overload { frames: u64, are_buffers_full: bool },
@@ -35,7 +36,7 @@ pub(crate) enum Doubt {
     NoWrite(String),
     /// A power loss found no file in the directory of this node.
     NoFile(String),
-    /// The nemesis injected power losses, but no node had synced a file in its directory before any of them.
+    /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
     NothingSynced,
     /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
     FileOutside { node: String, path: PathBuf },
@@ -129,7 +130,8 @@ impl fmt::Display for Doubt {
     }
 }
 
-/// A doubt about a test that is reported unless it is withdrawn. Clones refer to the same caveat.
+/// A warning that a passing test may prove less than it seems to. It is printed unless it is withdrawn. Clones refer to
+/// the same warning.
 #[derive(Clone, Debug)]
 pub(crate) struct Caveat(Arc<(Doubt, AtomicBool)>);
 

@@ -21,7 +21,7 @@ pub(crate) struct BandSpan {
     pub(crate) text: String,
     #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(crate) nodes: Vec<String>,
-    /// When the band begins, measured from the start of the attempt.
+    /// When the fault began, relative to the start of the test attempt.
     pub(crate) at: Duration,
     pub(crate) took: Duration,
     pub(crate) is_healed: bool,
@@ -37,7 +37,7 @@ impl FaultBand {
     }
 }
 
-// For the code that injects faults.
+// These methods are needed only by the code that injects faults.
 #[cfg(feature = "faults")]
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.

@@ -1,6 +1,7 @@
 //! Parses text that comes from outside this crate: the output of servers, and the error messages of their clients.
 //!
-//! A test failure may quote an error of this crate, so `client_errors` also sees the wording of this crate's errors.
+//! `client_errors` must also handle the wording of this crate's own errors, because a test's failure message may quote
+//! them.
 
 pub(crate) mod client_errors;
 #[cfg(feature = "test")]

@@ -1,8 +1,9 @@
-//! Replaces node names with node labels in the messages that a report quotes.
+//! Replaces node names with labels in the messages that a report quotes. A label is the name that the test's source
+//! code uses for a node, such as `nodes[0]`.
 //!
-//! Programs match on error texts, so an error keeps the node name. An error can also reach a report embedded in other
-//! text: through `unwrap`, inside another error, or from another node. So names are replaced as the last step, and not
-//! where errors are created.
+//! Names are replaced when the report is written, not when an error is created. There are two reasons. First, user code
+//! may match on the text of an error, so the error must keep the node name. Second, an error can reach a report
+//! embedded in other text: through `unwrap`, inside another error, or from another node.
 
 use peer_base::diag::node_id::NodeId;
 
@@ -15,7 +16,7 @@ impl Labels {
         Self(nodes)
     }
 
-    /// The label of the node with this scoped name.
+    /// Returns the label of the node that has this name in its scope.
     pub(crate) fn of(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|id| *id.name == *name)?.label.as_deref()
     }
@@ -32,8 +33,8 @@ impl Labels {
     /// The label of the node that `word` names, if `word` unambiguously refers to a node.
     fn meant(&self, word: &str) -> Option<&str> {
         let Some((name, host)) = word.split_once('@') else {
-            // Without a host, replace only generated names. A name that the test chose, such as `db`, may also be a
-            // function name or a barrier name.
+            // `word` has no `@host` part, so replace it only if it is a generated name. A name that the test chose,
+            // such as `db`, could also be the name of a function or a barrier.
             let is_generated = word.rsplit_once('-').is_some_and(|(_, last)| last.parse() == Ok(std::process::id()));
             return self.of(word).filter(|_| is_generated);
         };

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// The unsynced changes that [`Peer::power_off`](crate::Peer::power_off) has undone. `Display` prints the same list of
-/// files as a test report.
+/// The unsynced changes that [`Peer::power_off`](crate::Peer::power_off) has undone. `Display` lists the affected files
+/// in the same way as a test report does.
 ///
 /// Needs the feature `faults`.
 ///
@@ -68,8 +68,8 @@ impl PowerLoss {
         &self.files
     }
 
-    /// Returns the files that the power loss did not test. They keep all their data, because the node opened them with
-    /// `O_SYNC` or a similar flag. Each path is the one that the file had when it was opened.
+    /// Returns the files that were exempt from the power loss. They keep all their data, because the node opened them
+    /// with `O_SYNC` or a similar flag. Each file is listed under the path that it had when it was opened.
     pub fn exempt(&self) -> &[PathBuf] {
         &self.exempt
     }

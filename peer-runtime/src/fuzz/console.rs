@@ -11,8 +11,9 @@ use crate::scope::console::Console;
 /// The maximum frame length, chosen to fit the frames that a test would send.
 const LIMIT: usize = 100_000;
 
-/// Fuzzes the console. The input starts with four parameter bytes: the seed for read sizes, the maximum line length,
-/// the tail's size, and the number of tail lines to show. The rest is the node's standard output.
+/// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the maximum line length, the
+/// size of the `Tail` buffer that keeps the last output, and the number of lines to show from that buffer. The rest is
+/// the node's standard output.
 pub fn console(input: &[u8]) -> bool {
     let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else { return false };
     let (cuts, longest) = (Cuts::new(cuts), 4 + usize::from(longest));
@@ -24,7 +25,8 @@ pub fn console(input: &[u8]) -> bool {
     !text.is_empty() && found.frames().next().is_some()
 }
 
-/// Two nodes print the same text concurrently. The pieces of a long line must add up to the whole line.
+/// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so this checks that the
+/// pieces add up to the original line.
 fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     let console = Console::limited(longest, usize::MAX);
     let (mut one, mut other) = (text, text);
@@ -57,7 +59,7 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     }
 }
 
-/// Checks that the tail holds the end of the text, and shows no more than the requested number of lines.
+/// Checks that a `Tail` buffer keeps the end of the text, and shows no more than the requested number of lines.
 fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
     let (mut tail, mut rest) = (Tail::of(keeps), text);
     while !rest.is_empty() {

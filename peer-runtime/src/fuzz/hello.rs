@@ -17,7 +17,8 @@ pub fn hello(input: &[u8]) -> bool {
     for cuts in [Cuts::WHOLE, Cuts::SINGLE] {
         assert_eq!(checked, offered(bytes, &TOKEN, cuts));
     }
-    // Over standard output, `read_hello` receives the hello without the magic.
+    // Strip `MAGIC` and the length prefix. `read_hello` does not get them either when the `Hello` message arrives over
+    // standard output.
     let frame = bytes.strip_prefix(MAGIC).and_then(|bytes| bytes.get(4..)).unwrap_or(bytes);
     let read = read_hello(frame, &TOKEN);
     assert!(read.as_ref().err().is_none_or(|why| why.len() < 1000), "{read:?}");

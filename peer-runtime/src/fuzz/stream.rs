@@ -49,7 +49,7 @@ impl Cuts {
         if self.longest == usize::MAX {
             return self.longest;
         }
-        // The generator of Numerical Recipes: any deterministic sequence is good enough.
+        // This is the linear congruential generator from "Numerical Recipes". Any deterministic sequence would do.
         self.state = self.state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         1 + (self.state >> 8) as usize % self.longest
     }
@@ -134,7 +134,7 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
     found
 }
 
-/// The result that [`read`] must have, computed from all bytes at once.
+/// Computes the expected result of [`read`] from all bytes at once.
 fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
     let (mut found, mut rest) = (Read::default(), bytes);
     if !framed {

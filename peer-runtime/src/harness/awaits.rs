@@ -1,4 +1,4 @@
-//! Runs a test body so that another thread can ask where the body waits.
+//! Runs a test body, and lets another thread ask at which `await` the body is suspended.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;

@@ -1,6 +1,7 @@
-//! The bundle of a failed attempt: its report, crash dumps, the files of its nodes, and a page that shows everything.
+//! A *bundle* is the directory that is saved for a failed test attempt. It contains the report, crash dumps, the files
+//! of the nodes, and an HTML page that shows them all.
 //!
-//! It is in `<target>/peer-dumps/<run>/<executable>/<test>`.
+//! The path of a bundle is `<target>/peer-dumps/<run>/<executable>/<test>`.
 
 mod cores;
 mod files;

@@ -30,7 +30,7 @@ mod signals;
 /// The exit status of a failed run. Libtest uses the same.
 const FAILED: u8 = 101;
 
-/// The exit status for invalid arguments and variables.
+/// The exit status for invalid command line arguments or environment variables.
 const INVALID_USAGE: u8 = 2;
 
 /// Runs a test target with `harness = false`: see `peer::main!`.
@@ -44,7 +44,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Does what the command line asks for. An error holds the reasons why no test was started, and the exit status.
+/// Does what the command line asks for. If no test could be started, the error holds the messages to print and the exit
+/// status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let read = Arguments::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
     let Some(arguments) = read else { return Ok(conclude(&Summary::default(), report::print(&args::help()))) };
@@ -65,7 +66,8 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let reports = ReportSettings { live, under_nextest, ..arguments.reports.clone() };
     let (sink, events) = events();
     let reporting = report::start(reports, events).map_err(|problem| (vec![problem], FAILED))?;
-    // The report of a failed test contains its panics. Nextest passes `--nocapture`, which would print them twice.
+    // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each panic would appear
+    // twice: once immediately, and once in the report of the failed test.
     let take = if under_nextest { scope::take_panic::<false> } else { scope::take_panic::<true> };
     panic::record_panics(PanicOutput::Capture(take));
     failure::observe(scope::settle_test);

@@ -33,8 +33,8 @@ impl Reader {
                 Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(Ok(bytes)) => {
                     // A short read has drained the descriptor, so clear its readiness. The next read then waits for a
-                    // new event, which is queued after the events of other descriptors. This way, a function's console
-                    // output is read before its reply.
+                    // new event, which is queued after the events of other descriptors. As a result, the origin reads
+                    // what a remote function has printed before it reads the function's reply.
                     if (1..buffer.len()).contains(&bytes) {
                         ready.clear_ready();
                     }
@@ -46,7 +46,7 @@ impl Reader {
         }
     }
 
-    /// Acknowledges what has been read, as [`os::acknowledge`] does.
+    /// Sends the TCP acknowledgement for the received data; see [`os::acknowledge`].
     pub fn acknowledge(&self) {
         os::acknowledge(self.fd.get_ref());
     }

@@ -1,4 +1,5 @@
-//! Remote functions as values: what `call` accepts, and how a node runs one on encoded arguments.
+//! The traits for the functions that `call` accepts, and the code with which a node runs such a function on encoded
+//! arguments.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,14 +13,15 @@ use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
 
-/// The prefix of the text of [`Refusal::Returned`], followed by the `Debug` output of a [`Failure`]. Already released
-/// nodes send this form.
+/// The text of [`Refusal::Returned`] consists of this prefix and the `Debug` output of a [`Failure`]. Do not change the
+/// prefix: nodes built with earlier releases send it too.
 const RETURNED: &str = "it returned an error: ";
 
-/// A function that can be called with the arguments `A`. `M` distinguishes sync and async functions, and the kinds of
-/// their results.
+/// A function that can be called remotely with the argument tuple `A`. `M` is a marker type that the compiler infers.
+/// It encodes whether the function is async, and whether it returns a `peer::Result`.
 ///
-/// It is implemented for functions of up to 12 arguments whose arguments and result can be sent.
+/// The trait is implemented for functions with up to 12 arguments, if the arguments and the result can be sent to
+/// another process.
 ///
 /// ```
 /// use peer::{Peer, RemoteFn};
@@ -208,7 +210,8 @@ where
 {
     let arguments: A = decode(&request)?;
     let EncodedCall { encoding, out, .. } = request;
-    // The function itself runs within the future, so that its panic counts as a panic of the call.
+    // Call the function inside the future. A panic before the function's first `await` is then also reported as a panic
+    // of the remote call.
     Ok(Box::pin(async move { encode(encoding, out, function.run(arguments).await) }))
 }
 
@@ -241,7 +244,8 @@ fn to_message_pack<R: Serialize + DeserializeOwned>(result: &[u8]) -> Option<Vec
     Some(out)
 }
 
-/// Decodes the text of [`Refusal::Returned`]: the message of the error, and the location of its `?`.
+/// Splits the text of [`Refusal::Returned`] into the error message and the source location of the `?` operator that
+/// returned the error.
 pub fn read_returned(text: &str) -> (&str, Option<Location>) {
     let text = text.strip_prefix(RETURNED).unwrap_or(text);
     text.rsplit_once("\n  at ").map_or((text, None), |(message, location)| (message, Location::parse(location)))
@@ -258,10 +262,10 @@ pub trait Sendable {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned + Send + 'static> Sendable for T {}
 
-/// Generated code calls this for each argument of a remote function, so that the compiler names a type that cannot be
-/// sent.
+/// Checks at compile time that `T` can be sent. Generated code calls this for each argument of a remote function, so
+/// that the compiler's error names the offending type.
 pub fn assert_sendable<T: Sendable>() {}
 
-/// Generated code calls this for the result of a remote function, so that the compiler names a type that cannot be
-/// sent.
+/// Checks at compile time that a remote function may return `T`. Generated code calls this for the return type, so that
+/// the compiler's error names the offending type.
 pub fn assert_returnable<T: RemoteResult<M>, M>() {}

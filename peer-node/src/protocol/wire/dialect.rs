@@ -7,10 +7,10 @@ use super::item::{Item, TooLong};
 
 /// Translates what this process receives into the frames of this crate.
 pub trait Decode: Debug + Send + Sync {
-    /// Whether there is console text among the messages.
+    /// Whether the incoming bytes can contain console text as well as messages.
     fn has_text(&self) -> bool;
 
-    /// Whether the decoder holds no part of an item.
+    /// Whether the decoder's buffer is empty, which means that no item is partly decoded.
     fn is_empty(&self) -> bool;
 
     /// Decodes the next item from `bytes`. Returns the number of bytes consumed, and the item if it is complete.
@@ -19,7 +19,7 @@ pub trait Decode: Debug + Send + Sync {
 
 /// Translates the frames that this process sends.
 pub trait Encode: Debug + Send + Sync {
-    /// Translates whole frames.
+    /// Translates complete frames of this crate into the dialect.
     fn encode(&self, frames: &[u8]) -> Vec<u8>;
 
     /// Whether the other end stops reading the socket while its own write blocks.

@@ -38,7 +38,7 @@ impl Stream {
         Self { buffer: vec![0; room(limit)], start: 0, end: 0, carries: Carries::TextThenFrames, limit, dialect: None }
     }
 
-    /// A stream in another dialect.
+    /// Creates a stream for a foreign wire format, which `decoder` translates into frames.
     pub fn translated(decoder: impl Decode + 'static, limit: usize) -> Self {
         let carries = if decoder.has_text() { Carries::Text } else { Carries::Frames };
         Self { dialect: Some(Box::new(decoder)), carries, ..Self::text(limit) }
@@ -130,7 +130,7 @@ impl Stream {
         Ok(item)
     }
 
-    /// Whether [`next`](Self::next) has used all bytes that have arrived.
+    /// Whether [`next`](Self::next) has consumed all received bytes.
     pub fn is_empty(&self) -> bool {
         if self.dialect.as_ref().is_some_and(|decoder| !decoder.is_empty()) {
             return false;
@@ -150,8 +150,8 @@ impl Stream {
         Ok((rest.len() >= length).then_some((start, start + length)))
     }
 
-    /// Consumes the text up to the magic bytes, and the magic bytes if they are present. Returns the range of the text
-    /// in the buffer.
+    /// Consumes console text up to the magic bytes. If the magic bytes have arrived, consumes them too. Returns the
+    /// range of the text in the buffer.
     fn text_range(&mut self) -> Option<(usize, usize)> {
         let bytes = &self.buffer[self.start..self.end];
         let from = self.start;

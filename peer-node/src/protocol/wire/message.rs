@@ -113,14 +113,14 @@ pub enum ToPeer<'a> {
     EndOfInput,
     /// Answered with `Pong`.
     Ping,
-    /// The answer to the node's `Arrive` message with the same `id`: the verdict of the barrier.
+    /// Tells the node the outcome of its wait at a barrier. Answers the `Arrive` message with the same `id`.
     Barrier { id: u64, verdict: Verdict },
     /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the backtrace as text.
     Backtrace { seq: u64, panic: u64 },
     /// Asks where async functions are waiting. The reply's payload holds the name and source location of each function.
     Places { seq: u64 },
-    /// Asks whether the program caught the last panic at this source location. The reply has a non-empty payload if it
-    /// did.
+    /// Asks whether the node's code caught the most recent panic at `location`. The reply's payload is non-empty if the
+    /// panic was caught.
     IsCaught { seq: u64, location: &'a str },
     /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the node may exit.
     Seen,
@@ -145,7 +145,7 @@ pub enum Refusal {
 
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum ToOrigin<'a> {
-    /// The first message; the token proves that this is the peer.
+    /// The first message. `token` proves that the sender is the process that the origin started.
     Hello { protocol: u32, token: [u8; 32], build: u128, os_pid: u32, host: &'a str, home: u128 },
     /// The node has started. `node` is its full name.
     Started { node: &'a str },
@@ -157,7 +157,7 @@ pub enum ToOrigin<'a> {
     Refused { seq: u64, refusal: Refusal, text: &'a str },
     /// Delivers a message to a mailbox. The payload is the encoded message.
     Message { to: Target, type_name: &'a str, encoding: Encoding },
-    /// A line for the console that belongs to no call.
+    /// A line that the origin adds to the node's console. It is not a reply to any call.
     Note { text: &'a str },
     /// The answer to `Ping`.
     Pong,
@@ -165,7 +165,7 @@ pub enum ToOrigin<'a> {
     Bye,
     /// A thread of the node arrives at a barrier. The node chooses the number `id`.
     Arrive { id: u64, name: &'a str, members: Members, timeout: Duration },
-    /// Withdraws the barrier arrival with this `id`.
+    /// Cancels the wait at a barrier that the `Arrive` message with this `id` began.
     Withdraw { id: u64 },
     /// An Erlang function raised an exception. The payload is the reason and the stack trace.
     Raised { seq: u64, class: &'a str },
@@ -202,7 +202,8 @@ pub fn header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
     codec::to_postcard(message, out).unwrap_or_else(|error| unreachable!("a header: {error}"));
 }
 
-/// Encodes a message without a payload as a frame. The message must be smaller than any frame limit.
+/// Encodes a message that has no payload, and returns the frame. The frame limit is not checked, so the message must
+/// fit within the smallest allowed limit.
 pub fn small<M: Serialize>(message: &M) -> Vec<u8> {
     let mut out = Vec::new();
     match append(&mut out, u32::MAX as usize, message, &[]) {

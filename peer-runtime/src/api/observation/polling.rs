@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use super::{Consumers, POLLER, Poller};
 
-/// Restores the previous poller, also after a panic.
+/// A guard that restores the thread's previous `Poller` when it is dropped, even during a panic.
 struct Polling(Poller);
 
 impl Drop for Polling {

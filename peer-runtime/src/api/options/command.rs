@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The placeholder that a `Command` stores for a program, an argument or a directory that contains a NUL byte.
+/// If a program name, an argument or a directory contains a NUL byte, `Command` stores this placeholder instead.
 const HAD_NUL: &str = "<string-with-nul>";
 
 /// The settings of a `Command` that are visible only in its `Debug` output.

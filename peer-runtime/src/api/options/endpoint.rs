@@ -3,7 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// A machine in a [`Net`](crate::Net): an address, a host name, and ports of its own. Several peers can share one.
+/// A simulated machine in a [`Net`](crate::Net), with its own IP address, host name and ports. Several peers can share
+/// an endpoint.
 ///
 /// Needs the feature `faults`.
 ///
@@ -26,7 +27,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// The host number of the test itself. Nodes use the lower numbers, starting at 1.
+    /// The last byte of the test process's own IP address in the network. Nodes use the lower numbers, starting at 1.
     pub(crate) const CLIENT: u8 = 254;
 
     /// Returns the IP address of this endpoint.

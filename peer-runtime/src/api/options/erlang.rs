@@ -78,21 +78,23 @@ impl Erlang {
         self
     }
 
-    /// Boots the release in `directory`, which `mix release` or `rebar3 release` has built, with its applications and its
-    /// configuration: `sys.config`, `vm.args`, `env.sh` and `config/runtime.exs`. The test sets the name and the cookie.
+    /// Boots the release that `mix release` or `rebar3 release` has built in `directory`. The node uses the release's
+    /// applications and configuration: `sys.config`, `vm.args`, `env.sh` and `config/runtime.exs`. The node's name and
+    /// cookie come from the test, not from the release.
     ///
-    /// [`StartOptions::release`](crate::StartOptions::release) is another option: it selects a version of OTP.
+    /// Do not confuse this method with [`StartOptions::release`](crate::StartOptions::release), which selects a version
+    /// of OTP.
     pub fn release(mut self, directory: impl Into<PathBuf>) -> Self {
         self.release = Some(directory.into());
         self
     }
 
-    /// Makes the node join the cluster of `node`. By default, only a peer with
+    /// Makes the peer join the Erlang cluster to which `node` belongs. By default, only a peer with
     /// [`Connection::Distribution`](crate::Connection::Distribution) is in a cluster. The peer's `HOME` is set to a
     /// test directory that contains the cookie.
     ///
-    /// In the cluster, the node's name consists of the peer's name and the host of `node`, such as `store@localhost`.
-    /// The option `host` sets another host. The start connects the two nodes.
+    /// The peer's node name consists of the peer's name and the host part of `node`, such as `store@localhost`. Use the
+    /// option `host` to set another host part. Starting the peer connects it to `node`.
     ///
     /// ```no_run
     /// use peer::erlang::{self, Atom, Erlang};
@@ -110,9 +112,9 @@ impl Erlang {
         self
     }
 
-    /// Makes the node distributed, with this cookie. The node can connect to the other peers of this process that have
-    /// the same cookie. The cookie appears on no command line and in no report. Default: the random cookie of the
-    /// node's cluster.
+    /// Enables Erlang distribution in the node, with this cookie. The node can connect to the other peers of this
+    /// process that have the same cookie. The cookie never appears on a command line or in a report. Default: the
+    /// random cookie of the node's cluster.
     ///
     /// Any user of this machine who guesses the cookie can run commands in the node. Prefer
     /// [`distributed`](Self::distributed).
@@ -131,8 +133,8 @@ impl Erlang {
         self
     }
 
-    /// Makes the node distributed, as every named peer is in OTP. The options `name`, `host` and `longnames` determine
-    /// its node name.
+    /// Enables Erlang distribution in the node, as OTP does for every named peer. The options `name`, `host` and
+    /// `longnames` determine the node name.
     ///
     /// On this machine, the node shares a random cookie with the other distributed peers of this process. If an `exec`
     /// such as `ssh` or `docker` starts the node, it uses the cookie, the EPMD and the network interfaces that `erl`

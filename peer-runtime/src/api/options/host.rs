@@ -18,15 +18,14 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 /// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch job. Needs the feature
 /// `hosts`.
 ///
-/// Nothing needs to be installed on the host. The origin copies its own executable there, and starts the peer as on
-/// this machine: `args`, `env`, `own_dir`, `pause`, `kill`, `restart` and reports about leaked processes all work as
-/// they do locally. When the test ends, or the origin or the connection is lost, all descendant processes of the peer
-/// end, too.
+/// Nothing needs to be installed on the host, because the origin copies its own executable there. `args`, `env`,
+/// `own_dir`, `pause`, `kill`, `restart` and reports about leaked processes all work as they do locally. All descendant
+/// processes of the peer end when the test ends, when the origin dies, or when the connection to the host is lost.
 ///
-/// Each constructor builds a command line for a launcher that must be installed on this machine: `ssh`, `docker`,
-/// `podman`, `srun` or `kubectl`. The launcher's own configuration, agents and contexts therefore apply.
+/// The origin reaches the host through a *launcher*: `ssh`, `docker`, `podman`, `srun` or `kubectl`. The launcher must
+/// be installed on this machine. Its usual configuration applies, such as an SSH agent or a Kubernetes context.
 ///
-/// In OTP, `exec` and `post_process_args` cover part of this.
+/// The closest options in OTP are `exec` and `post_process_args`.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -73,8 +72,8 @@ impl Host {
         Self::new(Launcher::Here)
     }
 
-    /// The next host listed in `PEER_PLACEMENT`, or this machine if that variable is not set. `PEER_PLACEMENT` applies
-    /// to a peer with `exec` or `program` only if the peer uses this host.
+    /// The next host listed in `PEER_PLACEMENT`, or this machine if that variable is not set. A peer with the option
+    /// `exec` or `program` ignores `PEER_PLACEMENT` unless you pass `Host::placed()` to its option `on`.
     pub fn placed() -> Self {
         Self::new(Launcher::Placed)
     }
@@ -116,8 +115,9 @@ impl Host {
         Self::new(if is_template { Launcher::PodTemplate(pod) } else { Launcher::Kubectl(pod) })
     }
 
-    /// Uses any other program that runs a command on another host, given with its leading arguments: `("lxc", ["exec",
-    /// "db1", "--"])`. The program must forward standard input and output unchanged.
+    /// Reaches the host through a custom launcher, which can be any program that runs a command on another host. Pass
+    /// the program and its leading arguments, such as `("lxc", ["exec", "db1", "--"])`. The program must forward
+    /// standard input and output unchanged.
     pub fn command(command: impl Into<Exec>) -> Self {
         Self::new(Launcher::Command(command.into()))
     }
@@ -128,8 +128,9 @@ impl Host {
         self
     }
 
-    /// Sets how long a start waits for the host: for a login, an image, or a place in a queue. The default is the variable
-    /// `PEER_HOST_TIMEOUT`, or 50 s. The `timetrap` of the test must be longer.
+    /// Sets how long a start waits for the host to become available. This includes logging in, pulling an image, and
+    /// waiting in a job queue. Default: the value of `PEER_HOST_TIMEOUT`, or 50 s. The test's time limit (`timetrap`)
+    /// must be longer.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -140,8 +141,8 @@ impl Host {
         self
     }
 
-    /// A copy of this host that takes over the arguments and the time-out of `placed`, the `Host::placed()` that it
-    /// replaces.
+    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. `placed` is the
+    /// `Host::placed()` value for which this host was chosen.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
         Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
     }
@@ -163,7 +164,7 @@ impl Host {
     }
 }
 
-// For the connections to other hosts.
+// These methods are needed only by the code that connects to other hosts.
 #[cfg(hosts)]
 impl Host {
     pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
@@ -214,8 +215,8 @@ fn is_kind(word: &str) -> bool {
 )]
 pub struct InvalidHost(String);
 
-/// Parses the format that `Display` writes, which has no launcher arguments: `ssh:admin@db1`,
-/// `docker:debian:stable-slim`, `srun`, `here`.
+/// Parses a host as `Display` formats it, for example `ssh:admin@db1`, `docker:debian:stable-slim`, `srun` or `here`.
+/// This format cannot express launcher arguments.
 ///
 /// ```
 /// assert_eq!("ssh:db1".parse(), Ok(peer::Host::ssh("db1")));

@@ -27,12 +27,12 @@ pub enum Connection {
     /// The node's standard input and output. The node can still print: the origin relays its output.
     #[default]
     StandardIo,
-    /// TCP: the origin listens on this port of 127.0.0.1, or on a free one for 0.
+    /// A TCP connection. The origin listens on this port of 127.0.0.1. Port 0 selects a free port.
     Tcp(u16),
-    /// TCP: the origin listens on this address and port, or on a free port for 0.
+    /// A TCP connection. The origin listens on this address and port. Port 0 selects a free port.
     TcpAt(IpAddr, u16),
-    /// Erlang distribution. The node joins the cluster of a hidden node in this process, in which Erlang and Rust nodes
-    /// can call each other. This works only for peers on this machine.
+    /// Erlang distribution. This process runs a hidden Erlang node, and the peer joins that node's cluster. Erlang and
+    /// Rust nodes in the cluster can call each other. This works only for peers on this machine.
     ///
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
@@ -57,13 +57,15 @@ impl Connection {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerDown {
-    /// The control process ends, too. The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`.
+    /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's terms, the control
+    /// process that manages the peer ends too.
     #[default]
     Stop,
-    /// The control process continues. The peer is down, and [`Peer::stop`](crate::Peer::stop) still succeeds.
+    /// The peer is down, but [`Peer::stop`](crate::Peer::stop) still succeeds. In OTP's terms, the control process that
+    /// manages the peer keeps running.
     Continue,
-    /// If the peer is linked, its test fails at once, with a report. If the origin is a program and not a test, that
-    /// program exits.
+    /// If the peer is linked, its test fails at once, with a report. If the origin is not a test, the origin process
+    /// exits.
     Crash,
 }
 
@@ -109,14 +111,15 @@ pub enum Shutdown {
     Halt,
     /// Ends the node at once, without its stop hooks.
     HaltWithin(Duration),
-    /// Runs the stop hooks of the node, then ends it. A node with a `main` ([`exec`](crate::StartOptions::exec)) and
-    /// without hooks gets SIGTERM, as in production; see [`node::on_stop`](crate::node::on_stop).
+    /// Runs the node's stop hooks, then ends the node. If the node runs its own `main` (see
+    /// [`exec`](crate::StartOptions::exec)) and has no stop hooks, it gets SIGTERM instead, as it would in production.
+    /// See [`node::on_stop`](crate::node::on_stop).
     ///
-    /// The test fails as it does after a crash if [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart) of a
-    /// linked peer exceeds the time-out, or if the peer exits with a status other than 0. To accept such an exit, call
+    /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must exit with status 0
+    /// within the time-out. Otherwise the test fails, as it does after a crash. To accept such an exit, call
     /// [`exit_status`](crate::Peer::exit_status) after `stop`.
     Graceful(Duration),
-    /// Sends this signal to the process.
+    /// Sends the signal to the process, and waits up to the given time-out for the process to exit.
     Signal(Signal, Duration),
 }
 
@@ -253,8 +256,8 @@ impl Exec {
         words.any(|word| word.as_encoded_bytes().contains(&0)).then_some("it contains a NUL byte")
     }
 
-    /// The program name, if it is one of [`LAUNCHERS`]. Other wrapper commands (`env`, `nice`, `strace`, `sh`) start
-    /// the node on this machine.
+    /// Returns the program's name if it is one of the [`LAUNCHERS`]. Returns `None` for other wrapper commands, such as
+    /// `env`, `nice`, `strace` or `sh`, which start the node on this machine.
     pub(crate) fn launcher(&self) -> Option<&'static str> {
         let name = self.program.file_name()?;
         LAUNCHERS.into_iter().find(|launcher| name == *launcher)

@@ -1,4 +1,5 @@
-//! The option `wait_boot`: a start can wait for the boot, send a notice when the boot ends, or do neither.
+//! The option `wait_boot`. Starting a peer either waits for the boot, or returns at once. In the second case, a notice
+//! can report the result of the boot later.
 
 use std::fmt;
 use std::time::Duration;

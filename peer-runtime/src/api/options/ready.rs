@@ -20,9 +20,9 @@ pub(crate) use url::{Request, Server, Url};
 /// The start waits for the condition for as long as [`wait_boot`](crate::StartOptions::wait_boot) allows. If the
 /// program exits first, the start fails at once, and the error has the exit status and the last output.
 ///
-/// A server left over from an earlier run cannot satisfy a condition, because `peer` checks the condition once before
-/// each start and restart. If the condition already holds, the start fails with `is_bad_option`, and spawns nothing.
-/// [`File`](Self::File) instead waits for the file to change.
+/// This library checks the condition once before each start and restart, so that a server left over from an earlier run
+/// is not mistaken for the new one. If the condition already holds, the start fails with `is_bad_option` and spawns
+/// nothing. [`File`](Self::File) is an exception: if the file already exists, the start waits for it to change.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -80,8 +80,8 @@ impl Ready {
     /// Ready when this file exists and was created or changed after the start began, so a file from an earlier run does
     /// not count. A relative path is resolved against the program's working directory. The file may still be empty.
     ///
-    /// Changes are ignored as long as a process that opened the file before the start still has it open for writing. If
-    /// the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
+    /// If a process opened the file for writing before the start, changes are ignored until that process closes the
+    /// file. If the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
     ///
     /// ```
     /// use peer::prelude::*;
@@ -97,12 +97,12 @@ impl Ready {
         Self(ReadyCondition::File(path.into()))
     }
 
-    /// Ready when this command ends with exit status 0: a program, or a pair of a program and its arguments. It runs
-    /// repeatedly, one run at a time, in the directory and with the environment of the program. A run is killed after
-    /// 5 s.
+    /// Ready when the probe `command` exits with status 0. Pass an executable, or a pair of an executable and its
+    /// arguments. The probe runs repeatedly, one run at a time, with the peer's working directory and environment. A
+    /// run is killed after 5 s.
     ///
-    /// The command first runs before the program is spawned, and that run must fail. So the command should check once,
-    /// and not wait for the program.
+    /// The probe also runs once before the peer is spawned, and must fail then. So the probe should check once and
+    /// exit, instead of waiting for the peer.
     pub fn Probe(command: impl Into<Exec>) -> Self {
         Self(ReadyCondition::Probe(command.into()))
     }
@@ -126,7 +126,8 @@ impl Ready {
     }
 
     /// Ready when a GET request for this URL gets a status from 200 to 299. The request uses HTTP/1.1 and no proxy,
-    /// follows no redirect, and is repeated if it gets no status within 5 s. A time-out reports the last status.
+    /// follows no redirect, and is repeated if it gets no status within 5 s. If the start times out, its error includes
+    /// the last status.
     ///
     /// The `http://` prefix is optional. The URL may contain `user:password@`, which is hidden in reports. `localhost`
     /// means 127.0.0.1 or `::1`. For a peer on another host or in a test network, `localhost` and 127.0.0.1 stand for
@@ -158,16 +159,18 @@ impl Ready {
         Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
     }
 
-    /// Ready when this async closure returns `true`, `Some` or `Ok`, but not `Ok(false)` or `Some(false)`. It is
-    /// called repeatedly, also at each restart. A time-out reports its last error, and a panic fails the start at once.
+    /// Ready when this async closure returns `true`, `Some` or `Ok`, but not `Ok(false)` or `Some(false)`. The closure
+    /// is called repeatedly during each start and restart. If the start times out, its error includes the closure's
+    /// last error. If the closure panics, the start fails at once.
     ///
-    /// The closure is first called before the program is spawned, and that call must fail. So the closure should check
-    /// once, and not wait for the program. A call is cancelled after 5 s, and each cancellation doubles that limit.
+    /// The closure is also called once before the program is spawned, and must report "not ready" then. So it should
+    /// check once and return, instead of waiting for the program. A call is cancelled after 5 s, and each cancellation
+    /// doubles that limit.
     ///
-    /// Each call runs on its own thread of the test process, inside a tokio runtime that `peer` provides. So the
-    /// closure may block, and the test needs no runtime. If a client has its own runtime, run that client in
-    /// `tokio::task::spawn_blocking`. The thread belongs to no scope, so call [`priv_dir`](crate::priv_dir) outside the
-    /// closure.
+    /// Each call runs on its own thread of the test process, inside a tokio runtime that this library provides. So the
+    /// closure may block, and the test needs no runtime. If the closure uses a client that starts its own runtime, run
+    /// that client in `tokio::task::spawn_blocking`. The thread belongs to no scope, so call
+    /// [`priv_dir`](crate::priv_dir) outside the closure.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -187,8 +190,8 @@ impl Ready {
         Self(ReadyCondition::Check(Check::new(false, async move |_| check().await)))
     }
 
-    /// Like [`Check`](Self::Check), with a closure that receives [`Peer::ip`](crate::Peer::ip). In a container or a
-    /// network, the test does not know that address before the start.
+    /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use this for a peer in a
+    /// container or in a test network, whose address the test does not know before the start.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -205,9 +208,9 @@ impl Ready {
 }
 
 impl ReadyCondition {
-    /// Whether the origin can check this condition only if the program runs on the same machine.
+    /// Whether this condition refers to the origin's machine, and so cannot be used for a peer on another host.
     pub(super) fn is_local(&self) -> bool {
-        // 127.0.0.1 does not count as local, because it stands for the peer's address.
+        // 127.0.0.1 is an exception: for a peer on another host, the check uses the peer's address instead.
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),

@@ -15,8 +15,8 @@ use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOp
 /// The minimum time-out that a shutdown policy accepts, as in OTP.
 const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
 
-/// The valid range of `frame_limit`. The protocol's own messages need the minimum, and the four-byte length field sets
-/// the maximum.
+/// The valid range of `frame_limit`. The minimum leaves room for the protocol's own messages. The maximum is the
+/// largest value of the four-byte length prefix.
 const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
 const NUL: &str = "it contains a NUL byte";
@@ -27,7 +27,8 @@ fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<()
 
 impl StartOptions {
     pub(crate) fn verify(&self) -> Result<(), Error> {
-        // Validate the on/off environment variables here, because a program without our harness has not done so.
+        // Validate the on/off environment variables. The test harness also does this, but the origin may be running
+        // without the harness.
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
@@ -164,7 +165,7 @@ impl StartOptions {
         Ok(())
     }
 
-    /// Checks a Rust node whose control connection is distribution.
+    /// Validates the options of a Rust node that uses `Connection::Distribution`.
     fn verify_distribution(&self) -> Result<(), Error> {
         if !self.connection.is_distribution() {
             return Ok(());
@@ -225,7 +226,8 @@ impl StartOptions {
         }
     }
 
-    /// Rejects node-only options if `program` is set, and program-only options if it is not.
+    /// If the option `program` is set, rejects the options that apply only to nodes. Otherwise, rejects the options
+    /// that require `program`.
     fn verify_program(&self) -> Result<(), Error> {
         let Some(program) = &self.program else {
             if self.separate_stderr {

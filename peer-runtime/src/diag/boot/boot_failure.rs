@@ -18,7 +18,7 @@ pub(crate) enum BootFailure {
     Down {
         phase: BootPhase,
         reason: Reason,
-        /// The last output that explains the reason.
+        /// The part of the peer's last output that explains why it went down.
         explanation: Option<String>,
         /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
         by_kill: bool,
@@ -31,13 +31,13 @@ pub(crate) enum BootFailure {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootPhase {
-    /// The node had not sent its hello message. `has_exec` is true if it runs the program of the option `exec`, and
-    /// false if it runs the origin's executable.
+    /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose the node's executable,
+    /// and false if the node runs the origin's executable.
     Hello { has_exec: bool },
-    /// The `exec` program did not recognise the command line argument that makes it a node, and printed an error about
-    /// it.
+    /// The executable from the option `exec` rejected the `--peer-node` argument, which should have made it a node. It
+    /// printed an error about that argument.
     Refused,
-    /// The node had sent its hello, and had not reported that it was started.
+    /// The node had sent its `Hello` message, but not its `Started` message.
     Entered { has_exec: bool },
     Ready {
         waited_for: String,
@@ -48,9 +48,9 @@ pub(crate) enum BootPhase {
         /// Advice on what to change, if the readiness checks revealed it.
         advice: Option<String>,
     },
-    /// An Erlang node had booted, but could not start for this reason.
+    /// The Erlang VM had booted, but the node then failed to start. The string gives the reason.
     Erlang(String),
-    /// An Erlang node had printed nothing, and had not connected over distribution.
+    /// An Erlang node had printed nothing, and had not yet connected to the origin through Erlang distribution.
     Joining,
 }
 
@@ -69,12 +69,13 @@ impl BootFailure {
         }
     }
 
-    /// Whether the same start may work a moment later.
+    /// Whether the failure may be transient, so that retrying the start could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
             Self::Spawn(problem) => problem.is_infrastructure(),
             Self::Host(failure) => failure.is_infrastructure(),
-            // An executable that did not call `enter` will not call it next time.
+            // This time-out is not transient: the executable did not call `enter`, and will not call it on a retry
+            // either.
             Self::Down { phase: BootPhase::Hello { has_exec: true }, reason: Reason::BootTimeout, .. } => false,
             Self::Down { reason, .. } => {
                 matches!(reason, Reason::BootTimeout | Reason::KeeperLost | Reason::Unheard(_))

@@ -12,8 +12,8 @@ use crate::util::cargo;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostFailure {
-    /// The host name for messages: in backquotes and in the syntax of `PEER_PLACEMENT`, with a remark if that variable
-    /// chose the host.
+    /// The host as error messages show it, such as `ssh:db1` in backquotes. If `PEER_PLACEMENT` chose the host, the
+    /// text also says so.
     pub(crate) host: String,
     /// The program that connects to the host, such as `ssh`.
     pub(crate) launcher: String,
@@ -151,7 +151,8 @@ impl HostFailure {
     /// How many times to retry the connection before this failure is reported.
     #[cfg(hosts)]
     pub(crate) fn retries(&self) -> u32 {
-        // A missing ssh proxy command also closes the connection, but retrying would not help.
+        // `ssh` also reports a closed connection if its proxy command is not found. Retrying would not help in that
+        // case.
         if self.launcher != "ssh" || self.said.contains("not found") {
             return 0;
         }
@@ -162,7 +163,7 @@ impl HostFailure {
         }
     }
 
-    /// Whether the same start may work a moment later.
+    /// Whether the failure may be transient, so that retrying the start could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match (&self.problem, self.known()) {
             (HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. }, _) => {

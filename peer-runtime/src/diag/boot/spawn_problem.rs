@@ -17,7 +17,7 @@ const FIRST_LINE: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SpawnProblem {
-    /// The origin could not listen for the peer: it had too few descriptors.
+    /// The origin had too few file descriptors to listen for the peer's connection.
     Listen(String),
     /// The program could not be executed. `option` is the start option that names it.
     Execute { option: &'static str, program: String, kind: io::ErrorKind, errno: Option<Errno>, error: String },
@@ -29,7 +29,7 @@ impl SpawnProblem {
         Self::Execute { option, program, kind, errno, error: error.to_string() }
     }
 
-    /// Whether the same spawn may work a moment later.
+    /// Whether the failure may be transient, so that retrying the spawn could succeed.
     pub(super) fn is_infrastructure(&self) -> bool {
         use io::ErrorKind::{BrokenPipe, ExecutableFileBusy, NetworkDown, NotConnected, TimedOut};
         let Self::Execute { kind, errno, .. } = self else { return true };
@@ -75,7 +75,8 @@ impl SpawnProblem {
 /// Returns a hint if `errno` means that the machine or the process has run out of a resource.
 pub(crate) fn shortage(errno: Errno) -> Option<String> {
     let remedy = match errno {
-        // `ETOOMANYREFS` means that too many descriptors are in flight to the keeper.
+        // `ETOOMANYREFS` means that too many file descriptors were sent to the keeper process and not yet received by
+        // it.
         Errno::MFILE | Errno::TOOMANYREFS => "raise the limit on open files (`ulimit -n`)",
         Errno::NFILE => "raise the machine's limit on open files",
         Errno::AGAIN => "raise the limit on processes (`ulimit -u`, or that of the container)",

@@ -1,4 +1,5 @@
-//! Recognises what a test's error message says about the servers. Each client library uses its own wording.
+//! Classifies the error message of a failed test, for example as a time-out or a lost connection. Each client library
+//! uses its own wording for these errors.
 
 use peer_base::util::truncate;
 
@@ -40,7 +41,8 @@ pub(crate) fn mentions_timeout(text: &str) -> bool {
     })
 }
 
-/// Whether `words` mean a time-out if `rest` follows them.
+/// Whether the phrase `words` from `TIMEOUTS` really describes a time-out, given the text `rest` that follows it. For
+/// example, "after 500ms" does, but "after 2 restarts" does not.
 fn completes(words: &str, rest: &str) -> bool {
     let unit = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     match words {

@@ -1,4 +1,4 @@
-//! Recognises the user's own error value in the text of a failure.
+//! Detects whether a test's failure message quotes an error value that a remote function has returned.
 //!
 //! The error type may implement neither `Debug` nor `Display`, so the origin cannot format it. Instead, the origin
 //! extracts the variant names and the strings from the serialized value, and searches the text for them.
@@ -9,9 +9,9 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 
 /// The maximum nesting depth to which a value is read.
 const DEPTH: usize = 16;
-/// The minimum length, in bytes, at which a string of several words identifies an error by itself.
+/// A string is distinctive enough to identify an error by itself if it has several words and at least this many bytes.
 const SENTENCE: usize = 12;
-/// The minimum total length of all parts, in bytes. Anything shorter cannot identify an error.
+/// An error value is too short to be identified if its variant names and strings together have fewer bytes than this.
 const SHORTEST: usize = 4;
 
 /// The variant names and the strings in an error value, in order of appearance.

@@ -23,9 +23,10 @@ pub(crate) fn is_error(line: &str) -> bool {
     reports_error(&LogEntry::of(&plain(line)))
 }
 
-/// The message of a line that reports an error, without its colours, its time and its level.
+/// Returns the message of a line that reports an error, without its colours, its time and its level. Returns `None` for
+/// other lines.
 ///
-/// Also returns `None` for a Rust panic, and for the first line of a traceback, since a traceback has its message in
+/// Also returns `None` for a Rust panic, and for the first line of a Python traceback. The message of a traceback is in
 /// its last line.
 pub(crate) fn error_message(line: &str) -> Option<String> {
     let line = plain(line);

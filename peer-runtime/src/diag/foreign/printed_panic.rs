@@ -9,8 +9,8 @@ pub(crate) fn printed_location(line: &str) -> Option<&str> {
     (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some()).then_some(location)
 }
 
-/// The lines of a node's output that follow the first line of its panic at `location`: the message, and perhaps a
-/// backtrace.
+/// Finds the line in a node's output that announces the panic at `location`, and returns the lines after it. They hold
+/// the panic message, and perhaps a backtrace.
 #[cfg(feature = "test")]
 pub(crate) fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
     const MOST: usize = 200;

@@ -13,8 +13,8 @@ use crate::os::disk::{Inode, next_data};
 pub(super) const CAPACITY: u64 = 2 << 30;
 const BLOCK: usize = 64 << 10;
 static ZEROS: [u8; BLOCK] = [0; BLOCK];
-/// The maximum number of times that a block is read to get two identical results. A read that races with a write may
-/// see a half-written sector, which a real disk never stores.
+/// A block is read repeatedly until two reads agree, but at most this many times. A single read could race with a write
+/// and see a half-written sector, which a real disk never stores.
 const READS: usize = 8;
 
 #[derive(Clone, Default)]
@@ -47,7 +47,8 @@ impl Content {
         self.blocks.values().map(|block| block.len() as u64).sum()
     }
 
-    /// Returns a fresh copy of the file that uses at most `room` bytes. It shares unchanged blocks with `self`.
+    /// Reads the file again, and returns a new copy that shares its unchanged blocks with `self`. Fails if the new copy
+    /// would need more than `room` bytes.
     pub(super) fn updated(&self, inode: &Inode, room: u64) -> io::Result<Self> {
         self.read(inode, u64::MAX, room)
     }

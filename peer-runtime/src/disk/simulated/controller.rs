@@ -37,7 +37,7 @@ impl Call {
     }
 }
 
-/// A sync call on this disk that has not been answered yet.
+/// A suspended system call that syncs something on this disk.
 struct PendingSync {
     call: Call,
     effects: Vec<Effect>,
@@ -49,10 +49,10 @@ pub(super) struct Controller {
     pub(super) image: Image,
     pub(super) faults: Faults,
     pending: VecDeque<PendingSync>,
-    /// The callers that are waiting for a sync to be held. Each receives the path being synced.
+    /// The callers that wait until `SyncFault::Hold` blocks a sync. Each receives the path of that sync.
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
-    /// The first error that may have kept synced data out of the image. If it is set, the peer keeps running, but a
-    /// request for a power loss fails.
+    /// The first error after which the image may be missing synced data. Once this is set, the peer keeps running, but
+    /// any request for a power loss fails.
     problem: Option<io::Error>,
     /// The first file that the peer has synced outside its directory since the last power loss.
     synced_outside: Option<PathBuf>,
@@ -83,7 +83,8 @@ impl Controller {
         }
     }
 
-    /// Answers the syncs that are due, and returns the time until the next sync is due.
+    /// Answers the pending syncs that no fault delays or blocks any longer. Returns the time until the next delayed
+    /// sync is due.
     fn advance(&mut self) -> Duration {
         let fault = self.faults.sync();
         if !self.pending.is_empty() {
@@ -117,14 +118,15 @@ impl Controller {
     }
 
     pub(super) fn receive(&mut self, call: &Call) {
-        // Ignore the error if the caller was killed: its open files cannot be inspected, and an unanswered call
-        // guarantees no durability.
+        // Ignore the error if the calling process was killed. The open files of a dead process cannot be inspected. Its
+        // sync need not be recorded either, because a system call that never returned promises no durability.
         if let Err(error) = self.admit(call)
             && call.is_waiting()
         {
             self.fail(error);
             if disk::is_plain_sync(&call.notification) {
-                // The synced file is unknown, but queue the call anyway, so that sync faults still apply to it.
+                // It is unknown which file is being synced. Queue the system call anyway, so that sync faults still
+                // apply to it.
                 let (call, since) = (call.clone(), Instant::now());
                 self.pending.push_back(PendingSync { call, effects: Vec::new(), path: ".".into(), since });
             } else {
@@ -196,7 +198,8 @@ impl Controller {
         {
             self.fail(error);
         }
-        // This does nothing if `apply` has already answered the call by creating a file.
+        // This does nothing if `apply` has already answered the system call, which happens when `apply` creates a file
+        // for the peer.
         call.answer(answer);
     }
 

@@ -61,8 +61,8 @@ impl Device {
         Ok(spawned)
     }
 
-    /// Receives the intercepted system calls. This thread must do nothing slow, because a signal can interrupt a call
-    /// until it has been received.
+    /// Receives the intercepted system calls. This thread must do nothing slow: while a system call waits to be
+    /// received here, a signal can interrupt it.
     fn listen(&self, listener: &Arc<Listener>) {
         loop {
             let call = match listener.next() {
@@ -78,7 +78,8 @@ impl Device {
         }
     }
 
-    /// Releases held syncs, so that the peer can shut down cleanly. If this is the peer's final stop, heals all faults.
+    /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down cleanly. If this is the
+    /// peer's final stop, also ends all other faults.
     pub(crate) fn before_stop(&self, is_final: bool) {
         self.tell(move |disk| if is_final { disk.faults.heal() } else { disk.faults.end_hold() });
     }
@@ -86,7 +87,8 @@ impl Device {
     /// Tells the disk that all processes of the peer have ended. Call it before the test is notified of the exit.
     pub(crate) async fn after_end(&self) {
         self.tell(Controller::process_ended);
-        // This empty request only waits for the previous job. If that job failed, the test's next request reports it.
+        // Send an empty request to wait until `process_ended` has run. If `process_ended` fails, the test's next
+        // request to the disk reports the error.
         let _ = self.ask(|_| Ok(())).await;
     }
 
@@ -108,8 +110,8 @@ impl Device {
         self.ask(|disk| disk.check().map(|()| disk.faults.set_full(true))).await
     }
 
-    /// Heals all faults. Fails if the disk has lost track of the peer, since a system call may then have escaped the
-    /// faults.
+    /// Ends all faults. Fails if an earlier error has kept the disk from tracking the peer's system calls, because the
+    /// faults may then have missed some of them.
     pub(crate) async fn heal(&self) -> io::Result<()> {
         self.tell(|disk| disk.faults.heal());
         self.ask(|disk| disk.check()).await
@@ -119,8 +121,8 @@ impl Device {
         self.ask(|disk| disk.check().and_then(|()| disk.image.sync_all())).await
     }
 
-    /// Waits until a sync is held, and returns the path being synced. Returns `None` if no hold is active, or if the
-    /// hold ends first.
+    /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns `None` if that fault is
+    /// not active, or if it ends first.
     pub(crate) async fn held(&self) -> Option<PathBuf> {
         let (watcher, path) = oneshot::channel();
         self.tell(|disk| disk.watchers.push(watcher));

@@ -29,8 +29,8 @@ pub(super) enum Remark {
 #[derive(Default)]
 pub(super) struct Switches {
     pub(super) is_full: AtomicBool,
-    /// True from a power cut until the next start. It stops a child that briefly outlives its parent from syncing
-    /// anything.
+    /// True from a power cut until the next start. All syncs block while this is set, so a child process that briefly
+    /// outlives the peer cannot make data durable.
     pub(super) is_off: AtomicBool,
 }
 
@@ -82,7 +82,7 @@ impl Faults {
             SyncFault::Fail => "syncs fail".to_owned(),
         });
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
-        // Setting the active fault again must not raise a second caveat.
+        // If this fault is already active, do not raise a second caveat for it.
         if fault != before {
             self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
         }
@@ -126,8 +126,8 @@ impl Faults {
         self.off.take().inspect(FaultBand::end);
         self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
         let node = || self.peer.clone();
-        // Withdraw the caveat for good once any power loss finds files, since another power loss may well happen before
-        // the first write.
+        // Keep one caveat for all power losses, and withdraw it permanently once any of them finds files. It is normal
+        // for some power losses to happen before the peer has written anything.
         let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(node())));
         if loss.had_files() {
             no_file.withdraw();

@@ -1,5 +1,5 @@
-//! The image of a disk: the file names and contents that survive a power loss. Data that may or may not have been
-//! synced is treated as synced.
+//! The image of a disk: the file names and contents that survive a power loss. If it is uncertain whether data was
+//! synced, the data is treated as synced.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::Metadata;
@@ -13,7 +13,8 @@ use super::live::{self, about};
 use super::names::{Changes, Names};
 use crate::os::disk::{Birth, Inode, InodeId, timestamp_barrier};
 
-/// When unsynced deletions exceed this many bytes (or `DELETED_FILES` files), all names become durable, as in a journal
+/// Limits the memory used for files that were deleted, but whose deletion was not synced. If these files exceed
+/// `DELETED_BYTES` in size or `DELETED_FILES` in number, all directories are synced, as in a file system's journal
 /// commit.
 const DELETED_BYTES: u64 = 256 << 20;
 const DELETED_FILES: usize = 1000;
@@ -38,8 +39,9 @@ pub(super) struct Image {
     /// The inodes that were synced while they were outside the peer's directory. Their content is copied into the image
     /// if they later get a name inside it.
     synced_elsewhere: HashSet<Birth>,
-    /// The sync times of memory-mapped files outside the peer's directory, keyed by inode number, since nothing else is
-    /// known about them. A file created after the sync is a different file that has reused the number.
+    /// When each memory-mapped file outside the peer's directory was last synced. The key is the inode number, because
+    /// nothing else is known about such a file. If a file with that number was created after the sync, it is a
+    /// different file that has reused the number.
     mapped_elsewhere: HashMap<u64, SystemTime>,
     /// An inode that was created before this time counts as synced when it is moved into the directory.
     synced_before: SystemTime,
@@ -87,7 +89,8 @@ impl Image {
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
-        // Sync only the name of a write-through file. Its content is copied once, when the process ends.
+        // For a file with synchronous writes (`O_SYNC`), sync only the name. Its content is copied once, when the
+        // process ends.
         if self.write_through.contains(&inode.birth) && self.names.contains(inode.id) {
             let imports = self.sync_name(inode)?;
             return self.sync_each(imports, false);
@@ -118,8 +121,9 @@ impl Image {
         Ok(())
     }
 
-    /// Treats all never-synced files as durable if a file that was created with `O_SYNC` outside the directory may have
-    /// been moved. Its inode is unknown, so it could now be any of those files.
+    /// Handles files that were created with `O_SYNC` outside the peer's directory and may have been moved into it.
+    /// Their inodes are unknown, so any never-synced file in the directory could be one of them. If such a move is
+    /// possible, all never-synced files are therefore treated as durable.
     fn keep_possible_imports(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.created_elsewhere).iter().all(|(path, times)| *times == 1 && path.is_file()) {
             return Ok(());

@@ -1,8 +1,8 @@
 //! Tracks the *durable* names: the directory entries that survive a power loss.
 //!
 //! A rename is atomic, even if only one of its two directories is synced. So whenever an inode gains or loses a durable
-//! name, it is *settled*: all its durable names are replaced with its current names. This may displace other inodes,
-//! which are then settled too.
+//! name, all its durable names are replaced with its current names. This step is called *settling* the inode. Settling
+//! may take a name away from another inode, which is then settled too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -202,8 +202,8 @@ impl Update<'_> {
         for (directory, name) in former {
             let directory = self.names.records[&directory].inode.clone();
             self.assign(&directory, &name, None);
-            // If a rename has replaced this inode, give the name to the replacement. A rename is atomic, so the name
-            // must never be missing.
+            // If a rename has put another inode at this name, make the durable name point to that inode. A rename is
+            // atomic, so the name must never be missing.
             if let Some(successor) = directory.child(&name)?.filter(|successor| successor.id != inode.id) {
                 if self.names.contains(successor.id) {
                     self.unsettle(successor.clone());
@@ -212,7 +212,8 @@ impl Update<'_> {
             }
         }
         if links.is_empty() {
-            // Settle the former children, so that files that were moved out of this directory survive its deletion.
+            // The inode has left the peer's directory. If it is a directory, settle its former children, so that files
+            // that were moved out of it survive.
             let children: Vec<OsString> = self.names.children(inode.id).map(|(name, _)| name.clone()).collect();
             for name in children {
                 self.assign(inode, &name, None);

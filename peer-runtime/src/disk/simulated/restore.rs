@@ -17,7 +17,7 @@ use super::live::{self, about};
 use crate::disk::loss::{FileLoss, NameChange, PowerLoss};
 use crate::os::disk::{Inode, InodeId, is_mount_point};
 
-/// A file, or any other non-directory, that survives the power loss.
+/// A file that survives the power loss. It can be of any type except a directory.
 struct Survivor<'a> {
     inode: &'a Inode,
     durable: Vec<&'a Path>,
@@ -67,8 +67,8 @@ fn survivors<'a>(
 impl Restoration<'_> {
     fn run(&mut self, current: &BTreeMap<PathBuf, Metadata>, durable: &BTreeMap<PathBuf, Inode>) -> io::Result<()> {
         let survivors = survivors(current, durable);
-        // A staging directory holds files while their durable names are still occupied, or their parent directories are
-        // missing.
+        // Files wait in a staging directory until they can get their durable paths. Such a path may still be occupied,
+        // or its parent directory may be missing.
         let stage = self.image.names.path.join(random_name(".power-off"));
         fs::create_dir(&stage).map_err(about(&stage))?;
         let mut staged = Vec::new();

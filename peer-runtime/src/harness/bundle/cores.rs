@@ -50,7 +50,8 @@ impl Core {
     pub(crate) fn copy(&self, bundle: &Path, number: usize) -> Result<(), String> {
         let Some(path) = self.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
         let folder = bundle.join(format!("cores/{number}"));
-        // Only its owner can read a core file. Create a new file, so that the copy gets the bundle's permissions.
+        // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
+        // that the copy gets the same permissions as the rest of the bundle.
         let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
         let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
         let copied = copied.and_then(|_| copy(&self.program, "executable"));
@@ -78,7 +79,7 @@ pub(super) fn is_core(head: &[u8]) -> bool {
 /// nodes may share a directory and the file name may not contain the id.
 fn is_core_of(path: &Path, pid: u32) -> bool {
     let note = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
-    // In the note, 24 bytes of state, flags and owner precede the id.
+    // In the `NT_PRPSINFO` note, the process id follows 24 bytes that hold the state, the flags and the owner.
     let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
     let head = |bytes| {
         let mut head = Vec::new();

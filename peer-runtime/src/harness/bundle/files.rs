@@ -29,10 +29,10 @@ const RUN_BYTES: u64 = 1 << 30;
 const LEAST_BYTES: u64 = 1 << 20;
 /// The file in the run directory in which each attempt records how many bytes it has copied.
 const LEDGER: &str = "copied-bytes.txt";
-/// How many bytes of disk space copying leaves free, so that reports can still be written.
+/// The free disk space, in bytes, that must remain after copying, so that reports can still be written.
 const RESERVE: u64 = 32 << 20;
-/// Names of files and directories that usually hold credentials. The configuration files of an Erlang release are
-/// listed because the job's environment variables are substituted into them.
+/// Names of files and directories that usually hold credentials. The list includes the configuration files of an Erlang
+/// release, because they can contain the values of a CI job's environment variables.
 const SECRETS: [&str; 12] = [
     ".aws",
     ".docker",
@@ -68,7 +68,7 @@ pub(crate) struct FileEntry {
     pub(crate) source: PathBuf,
     /// The size of the original file.
     pub(crate) bytes: u64,
-    /// The copy, relative to the bundle. `None` if the file is left out.
+    /// The path of the copy, relative to the bundle. `None` if the file was not copied.
     pub(crate) path: Option<String>,
     /// Why the file, or a part of it, is left out.
     pub(crate) note: Option<String>,
@@ -140,7 +140,8 @@ impl Files {
         Ok(found)
     }
 
-    /// Lists files level by level, so that a large data directory does not hide the log of another node.
+    /// Lists files breadth first. The number of entries is limited, and a depth-first walk could use them all on one
+    /// large data directory and miss the log of another node.
     fn walk(&mut self, mut folders: VecDeque<(PathBuf, String)>) -> Vec<Found> {
         let (mut found, mut listed) = (Vec::new(), 0);
         while let Some((folder, path)) = folders.pop_front() {
@@ -273,8 +274,8 @@ fn budget(run: &Path) -> u64 {
     RUN_BYTES.saturating_sub(copied).clamp(LEAST_BYTES, ALL_BYTES).min(free.saturating_sub(RESERVE))
 }
 
-/// Removes the files beyond [`COPIED`] from `found`, and returns them. A series is a set of files whose names differ
-/// only in their digits. The oldest files of the longest series are removed first.
+/// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names differ only in their
+/// digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the longest series are removed first.
 fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
     found.sort_by_key(|file| std::cmp::Reverse(file.metadata.modified().ok()));
     let mut series = HashMap::new();
@@ -307,8 +308,8 @@ fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
     named.filter_map(|path| path.canonicalize().ok())
 }
 
-/// Returns the files that the node has open for writing or that are named in its options, if they have changed since
-/// the node started.
+/// Returns the files that the node has probably written. A file qualifies if it has changed since the node started, and
+/// the node either has it open for writing or names it in its options.
 fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
     let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();

@@ -1,5 +1,5 @@
-//! The index page of a run. No test process knows whether it is the last one, so each process appends its rows, and the
-//! page computes the totals.
+//! The index page of a test run. No test process knows whether it is the last of the run. So each process only appends
+//! its rows, and the page itself computes the totals.
 //!
 //! The run directory is not created before the first failure. Until then, the rows are kept in a journal file in
 //! cargo's `tmp` directory.
@@ -43,7 +43,8 @@ pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
     if index.metadata()?.len() == 0 {
         let started = run::time_of(&run::NAME).unwrap_or_else(SystemTime::now);
         text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
-        // Ignore a journal that could not be opened: the index then lacks only the tests that passed earlier.
+        // If the journal could not be opened, continue without it. The index then lacks only the tests that passed
+        // before the first failure.
         if let Ok(Locked(journal)) = &journal {
             (&*journal).read_to_string(&mut text)?;
         }
@@ -55,8 +56,8 @@ struct Locked(File);
 
 impl Drop for Locked {
     fn drop(&mut self) {
-        // Unlock explicitly, because a forked child may share the descriptor. Ignore errors: otherwise closing the file
-        // unlocks it anyway.
+        // Unlock explicitly: closing the file is not enough while a forked child shares the descriptor. Ignore errors,
+        // because the lock is still released when the last descriptor is closed.
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
 }

@@ -1,4 +1,5 @@
-//! The run directory. All test executables that one `cargo test` starts share it, and create it if it is missing.
+//! The run directory, which holds the bundles of one `cargo test` run. All test executables of the run share it.
+//! Whichever needs it first creates it.
 
 use std::fs;
 use std::io;
@@ -16,7 +17,7 @@ use crate::os::secure_dir;
 use crate::process::client;
 use crate::util::cargo;
 
-/// How many runs keep their bundles.
+/// The number of most recent runs whose bundles are kept.
 const KEPT: usize = 10;
 
 /// The environment variable that selects a directory for bundles instead of `peer-dumps`. A relative path is resolved
@@ -65,14 +66,15 @@ pub(super) fn create() -> io::Result<PathBuf> {
     // In CI, use default permissions: a job may run its tests in a container and upload the bundles as another user.
     let created = if setting::is_on("CI") { fs::create_dir(&run) } else { secure_dir::create(&run) };
     match created {
-        // Check only who owns an existing directory: some file systems report different permissions than were set.
+        // Accept an existing directory if this user owns it. Do not check its permissions, because some file systems do
+        // not report the permissions that were set.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => Ok(run),
         created => created.map(|()| run),
     }
 }
 
-/// The name of this executable, prefixed with its package name as in nextest, because many packages have a
-/// `tests/it.rs`.
+/// The name of this executable, prefixed with its package name as in nextest. The prefix is needed because test targets
+/// in different packages often have the same name, such as `tests/it.rs`.
 pub(crate) fn executable() -> String {
     let name = name::of_program(&name::own_path());
     let package = std::env::var("CARGO_PKG_NAME").ok().filter(|package| package.replace('-', "_") != name);

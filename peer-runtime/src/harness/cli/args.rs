@@ -1,4 +1,4 @@
-//! The command line of `peer::main!()`: the arguments of libtest, and more.
+//! The command line of `peer::main!()`. It accepts libtest's arguments, and adds some of its own.
 
 use std::ffi::OsString;
 use std::ops::RangeInclusive;
@@ -57,7 +57,7 @@ pub(super) struct Arguments {
     exclude_should_panic: bool,
     #[arg(long, hide = true)]
     force_run_in_process: bool,
-    /// One copy of `libtest` for each filter, because that struct can hold only one filter.
+    /// A copy of the field `libtest` for each test filter, because `libtest_mimic::Arguments` can hold only one filter.
     #[arg(skip)]
     filters: Vec<libtest_mimic::Arguments>,
     #[arg(skip)]
@@ -116,8 +116,8 @@ impl Arguments {
         !self.libtest.is_ignored(&trial(String::new(), true))
     }
 
-    /// Whether the filters select this test. `--bench` selects no test, whereas `libtest_mimic` would report all tests
-    /// as ignored.
+    /// Whether the filters select this test. With `--bench`, no test is selected. This differs from `libtest_mimic`,
+    /// which would report all tests as ignored.
     pub(super) fn chooses(&self, test: &Test) -> bool {
         let trial = trial(test.path(), test.ignore.is_some());
         let is_excluded = self.libtest.bench || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
@@ -125,8 +125,8 @@ impl Arguments {
     }
 }
 
-/// Creates a stand-in test for the filters of `libtest_mimic`. Our scheduler runs the real test, because that library
-/// supports neither groups nor slots.
+/// Creates a dummy `Trial`, which is used only to apply the filters of `libtest_mimic`. This harness runs the real test
+/// itself, because `libtest_mimic` supports neither test groups nor a limit on concurrent nodes.
 fn trial(name: String, is_ignored: bool) -> Trial {
     Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
 }

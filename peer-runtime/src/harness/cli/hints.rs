@@ -1,4 +1,4 @@
-//! The end of `--help`, and the errors for invalid flags.
+//! The text that `--help` prints after the list of flags, and the error messages for invalid flags.
 
 use std::error::Error as _;
 

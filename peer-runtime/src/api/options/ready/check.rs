@@ -11,7 +11,7 @@ use peer_base::util::{io_thread, threads};
 
 use crate::api::look::Look;
 
-/// The future of one call to the closure. The error is the closure's negative result, as text.
+/// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
 type Call = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
 struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);

@@ -39,7 +39,7 @@ pub(crate) enum Server {
 }
 
 impl Server {
-    /// Whether this server stands for the peer's own address, wherever the peer runs.
+    /// Whether this host part of a URL means the peer's own address, even if the peer runs on another machine.
     pub(crate) fn is_peer(&self) -> bool {
         *self == Self::Localhost || *self == Self::Ip(Ipv4Addr::LOCALHOST.into())
     }

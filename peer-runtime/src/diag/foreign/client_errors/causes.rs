@@ -1,4 +1,5 @@
-//! Recognises the errors that point the report of a test to an earlier cause.
+//! Recognises errors that are only symptoms of an earlier failure, so that the test's report can point to the real
+//! cause.
 
 /// Errors that follow from an earlier panic in the same process.
 const CONSEQUENCES: [&str; 5] = ["PoisonError", "poisoned", "SendError", "RecvError", "JoinError"];
@@ -32,7 +33,8 @@ pub(crate) fn is_poisoned_lock(text: &str) -> bool {
     text.contains("PoisonError")
 }
 
-/// Whether `text` contains `name`, a name or a source location, other than as the prefix of a longer one.
+/// Whether `text` mentions `name`, which may also be a source location. A match does not count if a letter or a digit
+/// follows it.
 pub(crate) fn mentions(text: &str, name: &str) -> bool {
     text.match_indices(name).any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
 }

@@ -26,7 +26,7 @@ impl Level {
         match &*upper {
             b"ERROR" | b"ERRO" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC" | b"DPANIC" | b"SEVERE"
             | b"CRITICAL" | b"CRIT" | b"ALERT" | b"EMERG" => Some(Self::Error),
-            // PostgreSQL reports a failed `accept` at the level `LOG`.
+            // `LOG` counts as a warning, because PostgreSQL reports a failed `accept` system call at that level.
             b"WARNING" | b"WARN" | b"WRN" | b"LOG" => Some(Self::Warning),
             b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU" | b"DBG" | b"TRACE"
             | b"TRC" | b"FINE" | b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT" | b"QUERY" => Some(Self::Info),
@@ -168,7 +168,8 @@ impl<'a> LogEntry<'a> {
     }
 }
 
-/// Whether a word belongs to a header: `[main]`, `kv:`, `app=kv`, `-`, or a month or a time zone.
+/// Whether a word looks like part of a log line's header. Examples are `[main]`, `kv:`, `app=kv`, `-`, a month and a
+/// time zone.
 fn is_label(word: &str, is_beside_number: bool) -> bool {
     let is_abbreviation =
         is_beside_number && word.len() <= "CEST".len() && word.starts_with(|c: char| c.is_ascii_uppercase());
@@ -180,8 +181,8 @@ fn is_stamp(word: &str) -> bool {
     word.contains([':', '-', '/']) && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
 }
 
-/// Strips the rest of the header, such as a closing bracket or separators, from `text`, which follows the log level.
-/// `header` is the line up to and including the level.
+/// Removes the remains of the header, such as a closing bracket or separators, from the start of `text`. `header` is
+/// the line up to and including the log level, and `text` is the rest of the line.
 fn after_header<'a>(header: &str, text: &'a str) -> &'a str {
     let is_open = header.rfind('[') > header.rfind(']');
     let text = text.split_once(']').filter(|_| is_open).map_or(text, |(_, text)| text);

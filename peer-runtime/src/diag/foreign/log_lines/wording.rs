@@ -1,4 +1,4 @@
-//! Recognises an error by the words of a message that has no level.
+//! Decides from its wording whether a message without a log level reports an error.
 
 /// The first line of a Python traceback.
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last)";
