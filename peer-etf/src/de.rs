@@ -211,7 +211,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         }
     }
 
-    /// Passes a key that is not text in its printed form, so that it counts as an unknown field of the struct.
+    /// Reads a struct key. A key that is not text is converted to its printed form, so that serde treats it as an
+    /// unknown field.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let all = self.reader.clone();
         if let Some(text) = self.reader.text()? {
@@ -362,9 +363,10 @@ struct Pairs<'a, 'de> {
     of: &'a mut Deserializer<'de>,
     left: usize,
     is_map: bool,
-    /// Whether the current key is a bare atom without a value. In an option list, `binary` means `{binary, true}`.
+    /// Whether the current key is a bare atom without a value. For example, the atom `binary` in an option list is
+    /// short for `{binary, true}`.
     is_flag: bool,
-    /// A reader for the field names of a native record, which are encoded before all its values.
+    /// A reader for the field names of a native record. The encoding lists all field names before the first value.
     field_names: Option<Reader<'de>>,
     /// The encoded current key, for error messages.
     key: &'de [u8],

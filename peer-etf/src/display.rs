@@ -10,7 +10,7 @@ use super::value::{Atom, Pairs, Pid, Reference, Term};
 /// The maximum number of bytes of a printed term in an error message.
 const SHOWN: usize = 200;
 
-/// Words that need quotes as atoms.
+/// Erlang's reserved words. An atom with one of these names must be quoted.
 const RESERVED: [&str; 29] = [
     "after", "and", "andalso", "band", "begin", "bnot", "bor", "bsl", "bsr", "bxor", "case", "catch", "cond", "div",
     "else", "end", "fun", "if", "let", "maybe", "not", "of", "or", "orelse", "receive", "rem", "try", "when", "xor",

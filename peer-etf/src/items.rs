@@ -1,4 +1,4 @@
-//! The terms that can be read as a sequence.
+//! Reads lists, strings, binaries and tuples as sequences of items.
 
 use super::reader::Token;
 

@@ -1,8 +1,11 @@
-//! Erlang's external term format (ETF) for `peer`: the bytes in which Erlang nodes exchange data.
+//! Erlang's external term format (ETF), the binary format in which Erlang nodes exchange data. This crate is part of
+//! the `peer` library.
 //!
-//! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes without building a `Term`;
-//! the book's page `docs/src/erlang/data.md` says which term each Rust value becomes. The modules `reader`, `writer`
-//! and `tag` work on single tokens, for protocol code, and `printed` parses the print requests of Erlang processes.
+//! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes without building a `Term`.
+//! The page `docs/src/erlang/data.md` says which term each Rust value becomes.
+//!
+//! The modules `reader`, `writer` and `tag` let protocol code work on single tokens. The module `printed` parses the
+//! print requests of Erlang processes.
 //!
 //! This crate does no I/O, and its decoders return an error for malformed bytes instead of panicking. Use it only
 //! through `peer::erlang`: its own interface changes without notice.
@@ -99,7 +102,8 @@ pub fn characters(chars: &[u8]) -> Option<String> {
     while left > 0 {
         left -= 1;
         match reader.next().ok()? {
-            // Try UTF-8 whatever encoding the I/O request declares, because `file:write/2` sends UTF-8 as `latin1`.
+            // Try UTF-8 first, even if the I/O request declares another encoding. `file:write/2` sends UTF-8 but
+            // declares it as `latin1`.
             Token::Binary(bytes) => {
                 for chunk in bytes.utf8_chunks() {
                     text.push_str(chunk.valid());

@@ -31,8 +31,8 @@ pub(super) fn is_none(atom: &str) -> bool {
     matches!(atom, "undefined" | "nil")
 }
 
-/// Whether an encoded value must be wrapped as `{some, Value}`, because it could be mistaken for `None` or for such a
-/// wrapper.
+/// Whether an encoded value must be wrapped as `{some, Value}`. This is needed if the bare value looks like `None`, or
+/// itself has the form `{some, _}`.
 pub(super) fn needs_some(term: &[u8]) -> bool {
     let mut reader = Reader::new(term);
     match reader.next() {

@@ -7,7 +7,7 @@ use super::reader::Reader;
 pub enum Printed<'a> {
     /// The text to print, as an encoded term.
     Text(&'a [u8]),
-    /// A function call, with encoded arguments, that returns the text to print. The printing process makes the call.
+    /// The text to print is the result of this function call. The receiver of the request must make the call.
     Result {
         /// The module of the function.
         module: String,

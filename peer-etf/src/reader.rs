@@ -6,8 +6,8 @@ use std::borrow::Cow;
 
 use super::tag;
 
-/// The maximum nesting depth of a term. Recursive code needs no depth check of its own for a term that passed this
-/// limit.
+/// The maximum nesting depth of a term. Once a term has been checked against this limit, recursive code needs no
+/// further depth check.
 pub(super) const DEPTH: usize = 512;
 
 /// The maximum nesting depth of a term that is deserialized into a Rust value. In an unoptimised build, each level
@@ -17,7 +17,7 @@ pub(super) const DEPTH_OF_VALUES: usize = 128;
 /// The longest name of an atom, in characters.
 pub(super) const LONGEST_ATOM: usize = 255;
 
-/// Why bytes are not a term.
+/// The reason why some bytes cannot be decoded as a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The input is truncated.
@@ -38,10 +38,10 @@ pub enum Problem {
     /// The bit count of a bitstring does not fit its bytes.
     #[error("the term contains a binary with a wrong number of bits")]
     Bits,
-    /// This many bytes follow the term.
+    /// This many extra bytes follow the end of the term.
     #[error("there are {0} trailing bytes after the term")]
     Rest(usize),
-    /// The term is not of the expected kind, which the text names, such as "a tuple".
+    /// The term is not of the expected kind. The text names the expected kind, such as "a tuple".
     #[error("the term is not {0}")]
     Other(&'static str),
 }
@@ -185,7 +185,7 @@ impl<'a> Reader<'a> {
         Ok(self.u32()? as usize)
     }
 
-    /// Returns `parts` after checking that the remaining input can hold that many parts of at least `each` bytes.
+    /// Checks that the remaining input is long enough for `parts` elements of at least `each` bytes. Returns `parts`.
     fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
         if parts.saturating_mul(each) <= self.0.len() { Ok(parts) } else { Err(Problem::Short) }
     }

@@ -80,7 +80,7 @@ impl<'a> Serializer<'a> {
         Ok(())
     }
 
-    /// Writes a value that is inside another one.
+    /// Writes a value that is nested in another value.
     fn inner<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.add(value)?;
         self.last = Last::Other;
@@ -299,7 +299,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(tuple)
     }
 
-    /// A map of unknown length is taken to be a struct with `flatten`, so its keys become atoms, as in other structs.
+    /// Serde presents a struct with a `flatten` field as a map of unknown length. So the keys of such a map become
+    /// atoms, like the keys of other structs.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
         self.may_repeat_keys = true;
         let keys = if length.is_none() { Style::Key } else { Style::Binary };
@@ -339,7 +340,7 @@ pub(crate) struct Parts<'s, 'a> {
 }
 
 impl Parts<'_, '_> {
-    /// Writes the value of the last key.
+    /// Writes the value that belongs to the most recently written key.
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let behind = self.of.out.len();
         self.count += 1;

@@ -389,7 +389,8 @@ fn an_error_names_the_field_and_shows_the_term() {
         "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, `GET`, `Elixir.Shape`";
     refuses::<Shape>(&atom("square"), why);
     refuses::<Shape>(&(atom("circle"), 1, 2), "expected an atom and a map, got {circle,1,2}");
-    // Serde reads an untagged enum without passing on the newtype name, so such an enum cannot contain a `Term`.
+    // Serde drops newtype names when it reads an untagged enum. A `Term` is recognised by its newtype name, so such an
+    // enum cannot contain one.
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(untagged)]
     enum Any {

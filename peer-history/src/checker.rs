@@ -59,8 +59,8 @@ pub struct Budget {
 pub enum Finding {
     /// No reply is wrong.
     Valid,
-    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". The
-    /// first clue refers to the wrong reply.
+    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not linearizable". `clues`
+    /// lists the operations to show, starting with the one that got the wrong reply.
     Invalid { what: String, clues: Vec<Clue> },
     /// The search used up its steps. A search with more steps may reach a result.
     OutOfSteps,

@@ -1,4 +1,4 @@
-//! A store of strings with get, put and append.
+//! The linearizability checker for a store of strings with get, put and append.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -93,8 +93,8 @@ fn text(operation: &Op<KeyValue>) -> &str {
     }
 }
 
-/// The state for all values that are not a prefix of any reply. In this state, no get can match until the next put,
-/// regardless of further appends.
+/// The single state that represents every value that is not a prefix of any reply. No get can match this state, and
+/// appends do not change it. Only a put can leave it.
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -106,10 +106,10 @@ enum Action<'a> {
 
 struct Store<'a> {
     operations: &'a [&'a Op<KeyValue>],
-    /// The sorted replies to gets, without those that are a prefix of another reply.
+    /// The values that gets returned, sorted. A value is omitted if it is a prefix of another value.
     replies: Vec<&'a str>,
-    /// Numbers the states. A value is identified by the index of the first reply that starts with it, and by its
-    /// length.
+    /// Assigns a state number to each value that is a prefix of a reply. Such a value is stored as a pair: the index of
+    /// the first reply that starts with the value, and the value's length.
     prefixes: Numbering<(usize, usize)>,
     actions: Numbering<Action<'a>>,
     /// Caches the state that results from an append, keyed by the previous state and the action.

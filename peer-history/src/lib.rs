@@ -1,5 +1,5 @@
-//! The history checkers of `peer`: linearizability for registers, key-value stores and your own models, and a check
-//! for lost and invented set elements.
+//! The history checkers of the `peer` library. They check linearizability for registers, key-value stores and your own
+//! models. They also check that a set neither loses elements nor contains elements that were never added.
 //!
 //! [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a counterexample.
 //! [`file`](mod@file) converts operations to and from the bytes of a saved history. This crate does no I/O, and reads

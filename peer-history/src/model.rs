@@ -53,8 +53,8 @@ pub trait Model: Clone + Default + Eq + Hash + 'static {
     /// request in any state.
     fn apply(&mut self, input: &Self::Input) -> Self::Output;
 
-    /// Returns whether a request never changes the state. Marking reads speeds up the check. It also makes the verdict
-    /// `Vacuous` if all reads fail.
+    /// Returns whether a request is a read, which never changes the state. Implementing this method speeds up the
+    /// check. It also lets the check return `Vacuous` if all reads fail.
     fn is_read(_input: &Self::Input) -> bool {
         false
     }
@@ -83,7 +83,7 @@ impl<M: Model> Checker for M {
 struct Interpreter<'a, M: Model> {
     operations: &'a [&'a Op<M>],
     states: Numbering<Rc<M>>,
-    /// The index of one operation for each distinct request that got no reply.
+    /// For operations that got no reply: the index of one representative operation for each distinct request.
     unknown: Vec<usize>,
     bytes: usize,
 }
@@ -136,7 +136,8 @@ impl<M: Model> Translation for Interpreter<'_, M> {
     }
 }
 
-/// Estimates the size of a value, including its heap data, by counting the bytes that the value hashes.
+/// A hasher that only counts the bytes that it receives. Hashing a value with it estimates the value's size, including
+/// its heap data.
 struct ByteCount(usize);
 
 impl Hasher for ByteCount {

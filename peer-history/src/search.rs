@@ -1,8 +1,8 @@
 //! Searches for an order of concurrent operations that explains every reply.
 //!
-//! The search is depth first, and remembers dead ends. An operation without a reply stays open forever, so such
-//! operations would make the search exponential. The search therefore tries them last, and only where they make a
-//! difference.
+//! The search is depth first, and remembers dead ends. An operation without a reply may take effect at any later time,
+//! so such operations would make the search exponential. The search therefore tries them last, and only where they
+//! affect the state.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
@@ -12,13 +12,14 @@ use super::checker::Budget;
 
 /// The number of search steps between two checks of the deadline.
 const STEPS_PER_READING: usize = 64;
-/// The estimated bytes per remembered position, excluding its lists but including table and allocator overhead.
+/// The estimated memory use of one stored `Position`, in bytes. It includes the overhead of the hash table and the
+/// allocator, but not the lists of calls.
 const POSITION_BYTES: usize = 256;
 
 /// The number that identifies a state of a [`Machine`]. The initial state is 0.
 pub(super) type StateId = usize;
 
-/// A model whose states and operations are numbers.
+/// A state machine whose states and actions are identified by numbers.
 pub(super) trait Machine {
     /// Returns the state after an action, or `None` if the action's recorded reply is impossible in this state.
     fn step(&mut self, state: StateId, action: usize) -> Option<StateId>;
@@ -33,7 +34,7 @@ pub(super) trait Machine {
 pub(super) struct Call {
     /// The index of the operation among the operations of its key.
     pub(super) operation: usize,
-    /// Calls with the same action are interchangeable.
+    /// The state machine action that models this operation. Calls with the same action are interchangeable.
     pub(super) action: usize,
     /// Whether the operation leaves the state unchanged whenever its reply is correct.
     pub(super) is_read: bool,
@@ -44,7 +45,8 @@ pub(super) struct Call {
 
 pub(super) enum Searched {
     Found,
-    /// The first operation whose reply no order explains, and the states in which it was tried.
+    /// No order explains all replies. Holds the first operation whose reply cannot be explained, and the states in
+    /// which the search tried that operation.
     Impossible(usize, BTreeSet<StateId>),
     OutOfSteps,
     OutOfTime,
@@ -56,12 +58,11 @@ struct Position {
     state: StateId,
     /// How many calls have begun.
     begun: usize,
-    /// The calls that have begun and must still be placed in the order, sorted by reply time.
+    /// The "open" calls, sorted by reply time. They have begun and have a reply, but are not yet placed in the order.
     open: Vec<usize>,
 }
 
-/// The "spare" calls, in ascending order: calls that have begun, never got a reply, and may optionally be placed in the
-/// order.
+/// The "spare" calls, sorted by index. They have begun but never got a reply, so placing them in the order is optional.
 type Spare = Rc<Vec<usize>>;
 
 #[derive(Default)]
@@ -79,7 +80,7 @@ struct Search<'a> {
     /// All calls, sorted by end time.
     calls: &'a [Call],
     by_begin: Vec<usize>,
-    /// The positions known to fail, indexed by their first open call.
+    /// The search positions that are known to fail, indexed by their first open call.
     dead_ends: Vec<HashMap<Position, Vec<Spare>>>,
 }
 
@@ -124,13 +125,14 @@ impl Search<'_> {
         Searched::OutOfSteps
     }
 
-    /// Returns the next call to try and the state after it. The call is an index into the open calls followed by the
-    /// spare calls.
+    /// Returns the next call to try, and the state after that call. The call is given as an index that counts the open
+    /// calls first, and then the spare calls.
     fn choose(&mut self, frame: &mut Frame) -> Option<(usize, StateId)> {
         let (calls, state) = (self.calls, frame.position.state);
         let (open, spare) = (&frame.position.open[..], &frame.spare[..]);
         let count = open.len() + spare.len();
-        // Placing a read that matches the current state rules out no order, so no alternative needs to be tried.
+        // If an open read matches the current state, place it now and try no alternative. A read does not change the
+        // state, so this choice cannot rule out a valid order.
         let fits = |call: &usize| calls[*call].is_read && self.machine.step(state, calls[*call].action).is_some();
         if frame.tried == 0
             && let Some(read) = open.iter().position(fits)
@@ -180,8 +182,8 @@ impl Search<'_> {
         frame
     }
 
-    /// Returns whether the frame is known to fail. A position that has failed also fails with a subset of its spare
-    /// calls.
+    /// Returns whether the frame is known to fail. If a position has failed with some set of spare calls, it also fails
+    /// with any subset of them.
     fn is_dead_end(&self, Frame { position, spare, .. }: &Frame) -> bool {
         let known = position.open.first().and_then(|due| self.dead_ends[*due].get(position));
         known.is_some_and(|known| known.iter().any(|other| is_subset(spare, other)))

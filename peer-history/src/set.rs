@@ -1,4 +1,4 @@
-//! Sets that must neither lose nor invent elements.
+//! The checker for sets. A set must not lose elements, or contain elements that were never added.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Debug;

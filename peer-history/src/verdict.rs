@@ -14,7 +14,7 @@ use super::explain;
 /// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`] times as many steps.
 const FIRST_STEPS: usize = 256;
 const GROWTH: usize = 8;
-/// At least one in this many operations must succeed.
+/// At least one out of every `ONE_IN` operations must succeed. Otherwise the verdict is `Vacuous`.
 const ONE_IN: usize = 20;
 
 /// The result of a check. The string in a variant explains the result for a report. See [`Model`](super::Model) for an
@@ -30,9 +30,9 @@ pub enum Verdict {
     Invalid(String),
     /// The search reached its time or memory limit, or a set was not read after its last add.
     Undecided(String),
-    /// No reply is wrong, but too few operations succeeded to prove anything. One of these holds: no read succeeded;
-    /// less than 5% of all operations succeeded; or less than 5% succeeded of one kind that was tried at least 20
-    /// times.
+    /// No reply is wrong, but too few operations succeeded to prove anything. This is the verdict if no read succeeded,
+    /// or if less than 5% of all operations succeeded. The 5% limit also applies separately to each kind of request
+    /// that was tried at least 20 times.
     Vacuous(String),
 }
 
@@ -56,12 +56,13 @@ pub struct Limits {
     pub bytes: usize,
 }
 
-/// Returns the verdict and its counterexample. `offset` is added to all times shown in them.
+/// Returns the verdict and its counterexample. `offset` is added to all times that either of them shows.
 ///
 /// The operations must be sorted by start time. The counterexample is empty unless the verdict is `Invalid`.
 pub fn decide<C: Checker>(all: &[Op<C>], limits: Limits, offset: Duration) -> (Verdict, Vec<Span>) {
     let deadline = Deadline::after(limits.time);
-    // Search the keys in turns, so that a key that is slow to check cannot hide a wrong reply on another key.
+    // Search the keys round-robin, with a limited number of steps per turn. Otherwise a key that is slow to check could
+    // hide a wrong reply on another key.
     let keys = grouped(all, |operation| &operation.key).into_iter();
     let mut turns: VecDeque<_> = keys.map(|operations| (operations.len() * FIRST_STEPS, operations)).collect();
     let mut undecided = None;
@@ -91,7 +92,8 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
     }
     let too_few = |operations: Vec<&Op<C>>, which: &str| {
         let (ok, count) = (operations.iter().filter(|operation| operation.is_ok()).count(), operations.len());
-        // Take the example from the middle, because the last operations were cut off when the workload ended.
+        // Take the example from the middle of the history. The last operations are not typical, because the end of the
+        // workload cut them off.
         let example = operations[count / 2..].iter().find(|operation| !operation.is_ok());
         let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
         Some(format!("the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"))

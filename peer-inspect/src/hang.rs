@@ -12,15 +12,16 @@ pub struct Hang {
     pub stopped: Vec<NodeId>,
     /// The wait cycles, which are possible deadlocks.
     pub cycles: Vec<Cycle>,
-    /// Wait chains that start at a thread or task that spins or blocks its runtime.
+    /// Wait chains whose first thread or task is spinning, or is blocking its async runtime.
     pub stalls: Vec<Chain>,
     /// The unanswered requests, with the most likely cause of the failure first.
     pub requests: Vec<Request>,
-    /// The remote function calls that have not returned: the path and the wait chain of each function.
+    /// The remote calls that have not returned. Each entry has the path of the called function and its wait chain.
     pub calls: Vec<(String, Chain)>,
-    /// Wait chains that start at a thread or task in a kind of wait that is normally brief in a healthy server.
+    /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a wait is normally
+    /// brief.
     pub suspects: Vec<Chain>,
-    /// The kinds of thread or task that one node has fewer of than the other nodes.
+    /// The kinds of thread or task that seem to be missing on a node, because the other nodes have more of them.
     pub missing: Vec<Missing>,
 }
 
@@ -36,12 +37,12 @@ pub struct Cycle {
     pub way_out: Option<WayOut>,
     /// Whether an unanswered request or call is waiting for this cycle.
     pub holds_up_request: bool,
-    /// If the cycle appears only in heap copies, how long before the failure they were taken. `None` if the cycle still
-    /// exists.
+    /// `None` if the cycle still exists. Otherwise the cycle was found only in earlier snapshots of the nodes' heaps,
+    /// and this is the time between those snapshots and the failure.
     pub age: Option<Duration>,
 }
 
-/// An event that could end a wait in a cycle, so that the cycle may not be a deadlock.
+/// An event that could end one of the waits in a cycle. A cycle with such an event is not necessarily a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WayOut {
     /// The wait has a timeout.
@@ -63,21 +64,21 @@ pub struct Request {
     pub waited: Option<Duration>,
     /// The wait chain that holds up the answer.
     pub chain: Chain,
-    /// If the chain appears only in heap copies, how long before the failure they were taken. `None` if the chain still
-    /// exists.
+    /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of the nodes' heaps,
+    /// and this is the time between those snapshots and the failure.
     pub age: Option<Duration>,
 }
 
 /// A wait chain: a sequence of threads and tasks in which each waits for the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Chain {
-    /// The threads and tasks, starting with the one that waits for all others.
+    /// The threads and tasks of the chain, called its parties. Each party waits for the next.
     pub parties: Vec<Party>,
     /// What the last party is waiting for.
     pub end: End,
 }
 
-/// What the last party in a chain is waiting for, as far as that is known.
+/// What the last thread or task in a chain is waiting for, as far as that is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum End {
     /// Nothing more is known.
@@ -87,11 +88,12 @@ pub enum End {
     Loop,
     /// The last party waits for a member of a wait cycle.
     Cycle,
-    /// The last party waits on a connection that this node has not accepted.
+    /// The last party waits on a connection to the given node, and that node has not accepted the connection.
     Unaccepted(NodeId),
-    /// The last party waits on a connection to this node, which has not read all the data sent to it.
+    /// The last party waits on a connection to the given node, and that node has not read all the data sent to it.
     Unread(NodeId),
-    /// The last party waits on a connection to this node, where no user code was found to own the connection.
+    /// The last party waits on a connection to the given node. No user code that owns the connection was found on that
+    /// node.
     Unseen(NodeId),
     /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
     NoPermit,
@@ -131,16 +133,16 @@ pub enum Activity {
     Moves,
 }
 
-/// How a party in a chain depends on the next party.
+/// How the previous party in a chain depends on this party.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Link {
-    /// This party holds the resource that the previous party's wait needs.
+    /// This party holds the resource that the previous party waits for.
     Holds(WaitKind),
     /// This party may hold the resource: the only evidence is an address on its stack.
     MayHold(WaitKind),
     /// This party owns the other end of the previous party's connection.
     Connection,
-    /// This party owns the listener in whose accept queue the connection is waiting.
+    /// This party owns the listening socket that has not yet accepted the previous party's connection.
     Listener,
 }
 
@@ -182,7 +184,8 @@ impl WaitKind {
     }
 }
 
-/// A kind of thread or task that one node has fewer of than all other nodes that run the same executable.
+/// A kind of thread or task that seems to be missing on one node. All other nodes that run the same executable have
+/// more threads or tasks of this kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {
     /// The node that has fewer of these threads or tasks.

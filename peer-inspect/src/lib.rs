@@ -1,4 +1,5 @@
-//! Process inspection for `peer`: finds out from outside where a node hangs or has crashed.
+//! Process inspection for the `peer` library. It examines a node from another process, to find out where the node hangs
+//! or has crashed.
 //!
 //! The interface takes process ids and returns plain data. [`Stacks`] samples the threads and tasks of several nodes,
 //! and yields their frames and a [`hang::Hang`] with deadlocks and wait chains. [`Watch`] samples nodes while a request
@@ -7,9 +8,10 @@
 //! returned as text; ranking the findings and writing the report is the job of `peer-runtime`. Use this crate only
 //! through `peer`: its own interface changes without notice.
 //!
-//! In the module `traced`, `sample` stops the nodes for about a millisecond and copies their stacks. The slower steps,
-//! unwinding and symbolizing, work on the copy. `inspect` reads tasks while the nodes run, `graph` builds a wait-for
-//! graph across all nodes, and `findings` draws conclusions from that graph.
+//! The module `traced` works in steps. First, `sample` stops the nodes for about a millisecond and copies their stacks.
+//! Unwinding and symbolizing are slower, so they work on these copies. `inspect` reads the async tasks while the nodes
+//! keep running. Then `graph` builds a wait-for graph across all nodes, and `findings` draws conclusions from that
+//! graph.
 //!
 //! Inspection needs the `stacks` feature, and Linux with glibc on x86-64 or AArch64. In all other builds, the same
 //! interface returns empty results, and only [`Elf`] works.

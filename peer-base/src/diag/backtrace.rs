@@ -3,7 +3,7 @@
 use crate::diag::own_code;
 use crate::diag::stack_frame::StackFrame;
 
-/// The text that is shown instead of a backtrace without function names.
+/// The text that replaces a backtrace whose frames have no function names.
 const NO_SYMBOLS: &str = "   the executable has no symbols, so its frames have no names";
 
 /// Reads the text of a backtrace: lines such as `  3: kv::sum` and `     at ./src/kv.rs:2:3`.
@@ -30,8 +30,8 @@ pub fn users_location(backtrace: &str, root: &str) -> Option<String> {
     frames.into_iter().skip(hook).find(StackFrame::is_of_user)?.location
 }
 
-/// Returns the complete backtrace if `whole` is set. Otherwise returns only the frames between the panic machinery and
-/// this crate's call machinery.
+/// Returns the complete backtrace if `whole` is set. Otherwise returns only the code that panicked: it omits the frames
+/// that handle the panic, and the outer frames through which this library or a runtime called that code.
 pub fn text(backtrace: &str, whole: bool) -> String {
     let mut frames: Vec<Vec<&str>> = Vec::new();
     for line in backtrace.lines() {
@@ -45,7 +45,8 @@ pub fn text(backtrace: &str, whole: bool) -> String {
     let of_panic = |name: &str| {
         machinery.iter().any(|part| name.contains(part)) && !name.contains("catch_unwind") && !name.contains("do_call")
     };
-    // Every panic has frames of the panic machinery. If none is found, the backtrace has no function names.
+    // Every backtrace of a panic contains functions such as `rust_begin_unwind`. If none is found, the backtrace has no
+    // function names.
     let Some(last) = frames.iter().rposition(|frame| of_panic(frame[0])) else { return NO_SYMBOLS.to_owned() };
     if whole {
         return backtrace.trim_end().to_owned();

@@ -1,10 +1,11 @@
-//! The report of where in its code a process crashed.
+//! A report that gives the source location of a crash.
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::diag::location::Location;
 
-/// Describes where in its code a process crashed. A relay sends this report as the last part of a message.
+/// Describes the source location at which a process crashed. For a peer on another host, the relay (the helper process
+/// on that host) sends this report as the last part of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashReport {
     /// The location of the crash in the user's code, as text, or another explanation of the crash.

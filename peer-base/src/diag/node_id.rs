@@ -1,4 +1,4 @@
-//! Identifies the node that a piece of evidence is about.
+//! Identifies a node in diagnostics.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,9 +1,12 @@
-//! Recognises the functions and types of `peer` itself by their paths, in stacks and in debug information.
+//! Recognises this library's own functions and types by their paths, in stacks and in debug information.
 
-/// The crates of `peer` whose code runs in a node or a test, each with its top-level modules. No list means all modules.
+/// The crates of this library whose code runs in a node or a test, each with its top-level modules. An empty list
+/// matches all modules.
 ///
-/// A user's own crate may well be named `peer-node`, so the crate name alone proves nothing there. A module has the same
-/// path in whichever crate it is. Servers that were built with earlier releases have all modules in `peer_runtime`.
+/// Modules are listed where the crate name is not enough, since a user's own crate may also be named `peer-node`.
+///
+/// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
+/// are the same.
 const CRATES: [(&str, &[&str]); 6] = [
     ("peer_base", &["diag", "os", "util"]),
     ("peer_etf", &[]),
@@ -13,19 +16,20 @@ const CRATES: [(&str, &[&str]); 6] = [
     ("peer_runtime", &[]),
 ];
 
-/// Whether `rest`, a path within the crate `name`, is in a module of `peer`.
+/// Whether `rest`, a path within the crate `name`, is in a module of this library.
 fn is_own(name: &str, rest: &str) -> bool {
     let module = rest.split([':', '/', '.']).next().unwrap_or_default();
     CRATES.iter().any(|(own, modules)| *own == name && (modules.is_empty() || modules.contains(&module)))
 }
 
-/// Whether a source file belongs to a crate of `peer`.
+/// Whether a source file belongs to this library.
 pub(crate) fn is_own_file(path: &str) -> bool {
     path.rsplit_once("/src/")
         .is_some_and(|(folder, rest)| is_own(&folder.rsplit('/').next().unwrap_or_default().replace('-', "_"), rest))
 }
 
-/// Whether `path` begins with a crate of `peer`, followed by `module`. An empty `module` matches the whole crate.
+/// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module` matches the whole
+/// crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
     path.split_once("::").is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
 }

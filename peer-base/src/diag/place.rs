@@ -7,15 +7,15 @@ use crate::diag::trace::{Trace, UserFrame};
 /// The maximum number of callers that a trace lists.
 const CALLERS: usize = 5;
 
-/// Returns the frames of an overflowed stack, starting at the first recursive call. The calls inside it are skipped,
-/// because they merely happened to hit the limit.
+/// Returns the frames of an overflowed stack from the innermost recursive call outwards. Deeper frames are skipped:
+/// they happened to reach the stack limit, but did not cause the overflow.
 pub fn recursion(frames: &[StackFrame]) -> &[StackFrame] {
     let recurs = |at: &usize| frames[*at].is_of_user() && frames[at + 1..].contains(&frames[*at]);
     &frames[(0..frames.len()).find(recurs).unwrap_or(0)..]
 }
 
-/// Extracts the user frames, and the function that the innermost one called. Returns `None` if there are no user
-/// frames.
+/// Extracts the frames of user code, and the name of the function that the innermost user frame called. Returns `None`
+/// if there are no user frames.
 pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
     let at = frames.iter().position(StackFrame::is_of_user)?;
     // An inlined function may have no path. Omit bare names such as `poll` and `{async_fn#0}`, which are uninformative.
@@ -28,7 +28,7 @@ pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
         location => UserFrame { function: name(frame).unwrap_or_default(), location },
     };
     let mut users: Vec<_> = frames[at..].iter().filter(|frame| frame.is_of_user()).map(of_user).collect();
-    // An attribute such as `#[instrument]` wraps a function in another one at the same line.
+    // Remove duplicates: an attribute such as `#[instrument]` adds a wrapper function with the same source line.
     users.dedup();
     users.truncate(1 + CALLERS);
     Some(Trace { callee: frames[..at].last().and_then(name), frames: users })
@@ -46,8 +46,8 @@ pub fn path(frames: &[StackFrame]) -> Option<String> {
 
 /// Shortens a function path to `Type::method`, or to the bare name for a free function.
 pub fn short_name<'a>(function: &'a str) -> String {
-    // Ignore matches inside generic arguments, which may also contain closures:
-    // `block_on<kv::main::{async_block_env#0}>`.
+    // Returns the text before the first `mark` that is outside generic arguments. Generic arguments may contain the
+    // same marks, as in `block_on<kv::main::{async_block_env#0}>`.
     let before = |function: &'a str, mark| {
         let is_open = |text: &str| text.matches('<').count() + text.matches("->").count() > text.matches('>').count();
         function.match_indices(mark).map(|(at, _)| &function[..at]).find(|text| !is_open(text))

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::os;
 
-/// Why a peer is down. Only the first reason is kept.
+/// Why a peer is down. If several reasons occur, only the earliest is recorded.
 ///
 /// Mirrors the reason in OTP's `{down, Reason}`.
 ///
@@ -39,15 +39,15 @@ pub enum Reason {
     /// The origin could not read from the peer, for example because the origin had too few file descriptors. The text
     /// says why.
     Unheard(String),
-    /// The peer's executable does not contain this crate, so it cannot become a node.
+    /// The peer's executable does not link this library, so the peer cannot become a node.
     NoNode,
     /// The peer did not start within the `wait_boot` time limit.
     BootTimeout,
 }
 
 impl Reason {
-    /// Whether the process died from a processor trap, such as a segmentation fault. Neither a stop request nor the
-    /// exit of another node excuses such a crash.
+    /// Whether the process died from a processor trap, such as a segmentation fault. Such a crash counts as a failure
+    /// even if the peer was asked to stop, or if another node has exited.
     #[doc(hidden)]
     pub fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
@@ -60,8 +60,11 @@ impl Reason {
     }
 }
 
-/// Formats `explanation` as the text that follows a [`Reason`]. A source location follows without a colon. It is
-/// recognized by its text, because it may come from another process: a relay's crash report, or a server's last line.
+/// Formats `explanation` as the text that follows a [`Reason`]. A source location is preceded by a space, and any other
+/// explanation by a colon.
+///
+/// A source location is recognized by the prefix `at `. The explanation is plain text because it may come from another
+/// process, in a relay's crash report or as a server's last line of output.
 pub fn explanation_suffix(explanation: Option<&str>) -> String {
     match explanation {
         Some(place) if place.starts_with("at ") => format!(" {place}"),

@@ -1,8 +1,8 @@
-//! One row of a counterexample, which shows one client operation.
+//! One row of a counterexample, the table of client operations that shows a consistency violation.
 
 use std::time::Duration;
 
-/// One client operation in a counterexample. Its times are measured from the start of the attempt.
+/// One client operation in a counterexample. Its times are measured from the start of the test attempt.
 #[derive(Clone, Debug)]
 pub struct Span {
     pub kind: SpanKind,
@@ -19,7 +19,7 @@ pub enum SpanKind {
     Ok,
     Fail,
     Unknown,
-    /// The reply that a correct system cannot give.
+    /// The operation got a reply that a correct system cannot give.
     Wrong,
 }
 

@@ -1,7 +1,7 @@
 //! Recognises a `Vec<u8>` in serde's generic code, so that a data format can copy all its bytes in one step.
 //!
-//! Serde visits each byte, which takes tens of nanoseconds without optimization. `Any` cannot make these casts,
-//! since serde's type parameters are not `'static`.
+//! Without this shortcut, serde visits each byte separately, which takes tens of nanoseconds in an unoptimized build.
+//! The casts cannot use `Any`, since serde's type parameters are not `'static`.
 
 use std::any::TypeId;
 use std::ptr;
@@ -12,10 +12,12 @@ use serde::de::{Error, Visitor};
 pub fn bytes<I>(items: &I) -> Option<&[u8]> {
     let (id, items) = (typeid::of::<I>(), ptr::from_ref(items));
     if id == TypeId::of::<&Vec<u8>>() {
-        // SAFETY: `I` is this type, up to the lifetime of the reference, which outlives the borrow of `items`.
+        // SAFETY: the type ids show that `I` is `&Vec<u8>` with some lifetime. That lifetime outlives the borrow of
+        // `items`.
         Some(unsafe { *items.cast::<&Vec<u8>>() })
     } else if id == TypeId::of::<&[u8]>() {
-        // SAFETY: `I` is `&[u8]`, up to the lifetime of the reference, which outlives the borrow of `items`.
+        // SAFETY: the type ids show that `I` is `&[u8]` with some lifetime. That lifetime outlives the borrow of
+        // `items`.
         Some(unsafe { *items.cast::<&[u8]>() })
     } else {
         None

@@ -1,23 +1,25 @@
 //! Reuses large byte buffers.
 //!
-//! Allocators return large blocks to the kernel, so a new buffer costs one page fault per page, which takes longer than
-//! transferring its bytes. This crate cannot tune the allocator, which belongs to the program under test. So this
-//! module keeps a few buffers itself, and frees them when large messages stop. Dropping a buffer instead of recycling
-//! it is only slower.
+//! Allocators return large blocks to the kernel. Each new large buffer therefore costs one page fault per page, which
+//! takes longer than transferring the buffer's bytes. This library cannot tune the allocator, which belongs to the
+//! program under test.
+//!
+//! So this module keeps a small pool of buffers, and frees it when there are no more large messages. Recycling is
+//! optional: dropping a buffer is correct, but slower.
 
 use std::time::Duration;
 
 use super::mutex::Mutex;
 use super::threads;
 
-/// Smaller buffers are left to the allocator.
+/// The size from which a buffer counts as large. Smaller buffers are not pooled.
 pub const LARGE: usize = 64 << 10;
 /// The maximum total capacity of the pooled buffers, in bytes.
 const POOLED: usize = 64 << 20;
 /// A reused buffer may be at most this many times larger than needed, since a message may hold on to it for a long
 /// time.
 const OVERSIZE: usize = 32;
-/// The pool is freed after an interval of this length without use.
+/// The pool is freed after it has been unused for this long.
 const IDLE: Duration = Duration::from_millis(250);
 
 static POOL: Mutex<Pool> = Mutex::new(Pool::EMPTY);
@@ -50,7 +52,8 @@ impl Pool {
     }
 }
 
-/// Makes room for `more` bytes, in a reused buffer if the result is large.
+/// Reserves space for `more` additional bytes. If `buffer` must grow to a large size, its contents move to a pooled
+/// buffer when one fits.
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     let needed = buffer.len() + more;
     if needed <= buffer.capacity() || needed < LARGE {

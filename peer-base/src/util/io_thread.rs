@@ -45,7 +45,7 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
 pub fn run<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> impl Future<Output = Option<T>> {
     let (done, result) = oneshot::channel();
     spawn(async move {
-        // Fails if the caller has dropped the future.
+        // The send fails if the caller has dropped the returned future. Nobody needs the result then.
         let _ = done.send(task.await);
     });
     async move { result.await.ok() }
@@ -58,8 +58,8 @@ pub async fn arrived() {
     tokio::task::yield_now().await;
 }
 
-/// Completes when `flag` is true or its sender is dropped. Callers share this function, so that `wait_for` is not
-/// compiled once per closure.
+/// Completes when `flag` is true or its sender is dropped. Use this instead of calling `wait_for` directly, which would
+/// compile a copy of `wait_for` for each closure.
 pub async fn is_set(flag: &mut watch::Receiver<bool>) {
     // Fails if the sender is gone.
     let _ = flag.wait_for(|flag| *flag).await;
@@ -99,7 +99,8 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
     if let Some(value) = ended.await {
         return Some(value);
     }
-    // Data that has arrived before the deadline still counts, so the I/O thread reads it first.
+    // The deadline has passed, but data that arrived before it still counts. Let the I/O thread read that data, and
+    // then poll the future once more.
     run(arrived()).await;
     std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),

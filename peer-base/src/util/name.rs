@@ -1,4 +1,4 @@
-//! Names of nodes: creates them, checks them, and holds them while they are in use.
+//! Creates and validates node names, and reserves them while they are in use.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -12,8 +12,8 @@ use crate::util::truncate;
 pub const LONGEST: usize = 255;
 /// The longest name that `ct_peer!` makes, in bytes.
 const LONGEST_DERIVED: usize = 64;
-/// The bytes of a derived name that are reserved for its unique suffix: a counter below 100,000 and a process id, each
-/// after a hyphen.
+/// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix has a counter below
+/// 100,000 and a process id, each after a hyphen.
 const UNIQUE: usize = "-99999-4194304".len();
 
 /// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the names with this
@@ -50,8 +50,8 @@ fn numbered(prefix: &str) -> String {
     format!("{prefix}-{number}-{}", std::process::id())
 }
 
-/// Derives a peer name from a function as Common Test does: module, function, counter and process id. `path` is the
-/// function's path as the compiler reports it.
+/// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the module, the function, a
+/// counter and the process id. `path` is the function's path as the compiler reports it.
 pub fn from_function(path: &str) -> String {
     // The macro defines a nested function named `here` and passes its path, so strip that last segment.
     let parts: Vec<String> = path
@@ -109,7 +109,7 @@ pub fn short_host() -> String {
 static GIVEN: OnceLock<String> = OnceLock::new();
 
 pub fn give(name: &str) {
-    // A process becomes a node once.
+    // `set` cannot fail, because a process becomes a node only once.
     let _ = GIVEN.set(name.to_owned());
 }
 
@@ -118,7 +118,7 @@ pub fn own() -> String {
     GIVEN.get().cloned().unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
 }
 
-/// The name part of [`own`].
+/// Returns the part of [`own`] before the `@`.
 pub fn own_name() -> String {
     let own = own();
     own.split_once('@').map_or(own.clone(), |(name, _)| name.to_owned())
@@ -140,7 +140,8 @@ fn origin_name() -> String {
     format!("{package}-{}", std::process::id())
 }
 
-/// A peer's name, reserved against other threads of this process; the keeper reserves it against other processes.
+/// Reserves a peer's name, so that no other thread of this process can use it. The keeper process separately prevents
+/// other processes from using the name.
 #[derive(Debug)]
 pub struct Reservation {
     name: String,

@@ -1,4 +1,4 @@
-//! Makes text of other programs safe to print: no control character in it reaches the terminal.
+//! Makes the output of other programs safe to print, by keeping its control characters from reaching the terminal.
 //!
 //! A node's output could hide lines, move the cursor, or switch to another screen. Control characters are therefore
 //! escaped in Rust syntax (`\u{1b}`). Line feeds and tabs are kept, and so are colors if the output is colored.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Builder, Thread};
 
-/// The stack size of a thread that runs calls: as much as a main thread usually has.
+/// The stack size of a thread that executes remote calls. It equals the usual stack size of a main thread.
 pub const CALL_STACK: usize = 8 << 20;
 
 /// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not compiled once per
@@ -23,13 +23,14 @@ pub fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send +
     Builder::new().name(name.to_owned()).spawn(run).ok()?.join().ok()
 }
 
-/// Like [`spawn`], but with the larger stack that a thread needs to run calls.
+/// Like [`spawn`], but with the larger stack that a thread needs to execute remote calls.
 pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new().name(name.to_owned()).stack_size(CALL_STACK).spawn(run).map(drop)
 }
 
-/// Blocks the calling thread until `future` completes. Unlike tokio's function, this works on a thread of a runtime.
+/// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works on a thread that
+/// belongs to a runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = pin!(future);

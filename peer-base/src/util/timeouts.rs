@@ -21,32 +21,33 @@ pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.
 pub const BOOT: Duration = Duration::from_secs(15);
-/// How long a call may take from its first poll until its reply. Also the time-out for receiving a message from a
-/// mailbox.
+/// How long a remote call may take, from the first poll of its future until the reply arrives. This is also the
+/// time-out for receiving a message from a mailbox.
 pub const CALL: Duration = Duration::from_secs(5);
-/// How long a member waits at a barrier for all others to arrive. It is shorter than `TIMETRAP`, since the barrier's
-/// error is more informative.
+/// How long a participant waits at a barrier for all others to arrive. This is shorter than the time limit of a whole
+/// test (`TIMETRAP`), since the barrier's error is more informative.
 pub const BARRIER: Duration = Duration::from_secs(30);
 /// How long resolving the symbols of a backtrace may take. The first backtrace of a process needs up to a second, and
 /// far longer on a busy machine.
 pub const BACKTRACE: Duration = Duration::from_secs(30);
 /// How long `Shutdown::Halt` waits for the process to exit before killing it.
 pub const HALT: Duration = Duration::from_secs(5);
-/// How long a server may take to exit after its control connection has closed. A server may close all descriptors, as a
-/// daemon does, and fail only later. Shorter than [`CALL`].
+/// How long a server may take to exit after its control connection has closed. The delay allows for a server that
+/// closes all its descriptors, as a daemon does, and fails only later. This must be shorter than [`CALL`].
 pub const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
-/// How long the I/O thread may take to read the input that had arrived when a test failed. This is far more than it
-/// needs.
+/// How long the I/O thread may take to read the pending input after a test has failed. Reading normally takes far less
+/// time.
 pub const READ: Duration = Duration::from_secs(1);
 /// How long a process may take to exit after SIGKILL.
 pub const KILLED: Duration = Duration::from_secs(5);
-/// How long the keeper may take to answer a request. This is far more than it needs.
+/// How long the keeper may take to answer a request. An answer normally takes far less time.
 pub const KEEPER_ANSWER: Duration = Duration::from_secs(15);
 /// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining time.
 pub const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
 /// The tolerance for comparing a file's modification time with the recorded start time of a process.
 pub const FILE_TIME: Duration = Duration::from_millis(100);
-/// How long the run waits for a blocked thread after an interrupt. Also the minimum time for each cleanup step.
+/// How long the harness waits for a blocked test thread after an interrupt. This is also the minimum time limit of each
+/// cleanup step.
 pub const BLOCKED_INTERRUPTED: Duration = Duration::from_millis(500);
 /// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on the clock of
 /// [`now`].
@@ -58,9 +59,10 @@ pub fn whole_tenths(duration: Duration) -> Duration {
     const TENTH: Duration = Duration::from_millis(100);
     TENTH.saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
-/// How long the keeper waits after a process has exited in an orderly way, before it kills the process's descendants.
+/// The delay between the orderly exit of a process and the moment when the keeper kills its descendants.
 pub const LEAVE: Duration = Duration::from_millis(100);
-/// The polling interval where no event reports progress: in the keeper, and in a node that waits for its `main`.
+/// The polling interval for conditions that have no notification. It is used in the keeper, and in a node that waits
+/// for its `main`.
 pub const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// How long an origin may spend asking the nodes of a failed test what they were doing.
 pub const QUESTIONS: Duration = Duration::from_secs(5);
@@ -68,30 +70,31 @@ pub const QUESTIONS: Duration = Duration::from_secs(5);
 pub const PLACE: Duration = Duration::from_secs(2);
 /// How long a crashing node waits for its origin to inspect it.
 pub const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
-/// How long symbolizing a crashed node's stack frames may take after the node has exited. Shorter than [`GONE`], which
-/// includes this time for a node on another host.
+/// How long it may take to symbolize the stack frames of a crashed node, counted from the node's exit. This is shorter
+/// than [`GONE`], because for a node on another host the symbolizing must finish within that limit.
 pub const NAMES: Duration = Duration::from_secs(8);
 /// How long a suspect thread or task is watched for progress.
 pub const PROGRESS: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
 pub const STOPPED: Duration = Duration::from_millis(500);
-/// The delay before processes that still run after SIGSTOP are checked again, if the last search found no new process.
+/// The delay before checking again on processes that still run after SIGSTOP. It applies only if the previous check
+/// found no new process.
 pub const STOP_POLL: Duration = Duration::from_millis(1);
 /// How long a paused peer and all its descendants may take to stop after SIGSTOP.
 pub const PAUSED: Duration = Duration::from_secs(5);
-/// How long the descendants of a process may take to exit after the process itself has exited. The keeper gives up on
-/// them after [`KILLED`].
+/// How long the descendants of a process may take to exit after the process itself has exited. The keeper itself stops
+/// waiting for them earlier, after [`KILLED`].
 pub const GONE: Duration = Duration::from_secs(10);
-/// The time-out for one attempt to connect to a program's TCP port.
+/// The time-out for one attempt to connect to a peer's TCP port.
 pub const ANSWER: Duration = Duration::from_secs(1);
-/// The delay before retrying after accepting a TCP connection has failed.
+/// The delay before `accept` is retried after it has failed on a TCP listener.
 pub const ACCEPT_AGAIN: Duration = Duration::from_millis(10);
 /// How long a halting node may take to send all its queued messages.
 pub const LAST_WORDS: Duration = Duration::from_secs(2);
 /// How long EPMD, the Erlang port mapper, may take to answer a request.
 pub const EPMD: Duration = Duration::from_secs(5);
-/// How long a node connected by Erlang distribution may stay silent, give or take a quarter of this time. This is OTP's
-/// `net_ticktime`.
+/// How long a node may stay silent on an Erlang distribution connection before it counts as down. The actual limit
+/// varies by up to 25%. This is OTP's `net_ticktime`.
 const TICKTIME: Duration = Duration::from_secs(60);
 /// The shortest `net_ticktime` that OTP accepts.
 pub const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
@@ -103,12 +106,12 @@ const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
 const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub const HEARTBEATS_MISSED: u32 = 3;
-/// The times after a test's start at which the first three reports say that it is still running.
+/// The running times at which the harness prints its first three notices that a test is still running.
 pub(crate) const LONG_TEST: [Duration; 3] = [Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(60)];
-/// The interval between further reports, after the last report in `LONG_TEST`.
+/// The interval between further notices, after the last one in `LONG_TEST`.
 pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
-/// Returns the running time at which a long test is reported next, given that `reports` reports were already made. The
-/// schedule is `LONG_TEST`, and then every `LONG_TEST_EACH`.
+/// Returns the running time at which the next notice about a long test is due. `reports` is the number of notices so
+/// far. The schedule is `LONG_TEST`, and then one notice every `LONG_TEST_EACH`.
 pub fn long(reports: u32) -> Duration {
     let [first, second, third] = LONG_TEST;
     match reports {
@@ -117,17 +120,18 @@ pub fn long(reports: u32) -> Duration {
         more => third.saturating_add(LONG_TEST_EACH.saturating_mul(more - 2)),
     }
 }
-/// The minimum time for which a bundle is kept, even if there are more than ten runs, since its run may still be in
-/// progress.
+/// The minimum time for which a bundle (the saved files of a failed test) is kept. This applies even if more than ten
+/// runs are stored, since the bundle's run may still be in progress.
 pub const BUNDLES_KEPT: Duration = Duration::from_secs(60 * 60);
 
-/// How often the I/O thread reads the clock of all deadlines.
+/// How often the I/O thread reads the deadline clock.
 const TICK: Duration = Duration::from_millis(250);
 /// The longest expected gap between two readings of the deadline clock, even on a busy machine. A longer gap means that
 /// this process was stopped.
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
-/// The clock of all deadlines. It stops while this process is stopped, for example by Ctrl-Z or a debugger.
+/// The deadline clock, against which all deadlines are measured. It does not advance while this process is suspended,
+/// for example by Ctrl-Z or a debugger.
 #[derive(Debug)]
 struct Clock {
     /// When the clock was last read. `None` in a process without an I/O thread, where this clock equals the machine's
@@ -138,15 +142,15 @@ struct Clock {
 
 static CLOCK: Mutex<Clock> = Mutex::new(Clock { looked: None, stood_still: Duration::ZERO });
 
-/// The time on the clock of all deadlines.
+/// Returns the current time on the deadline clock.
 pub fn now() -> Instant {
     let mut clock = CLOCK.lock();
     let now = Instant::now();
     if let Some(looked) = clock.looked {
         let since = now.saturating_duration_since(looked);
         if since > BETWEEN_LOOKS {
-            // Still count one `TICK` of the gap, so that deadlines eventually pass even if the process rarely gets a
-            // processor.
+            // The process was suspended, so leave the gap out of the clock, except for one `TICK`. Counting that tick
+            // lets deadlines pass eventually, even if the process rarely gets processor time.
             clock.stood_still += since - TICK;
         }
         clock.looked = Some(now);
@@ -154,7 +158,7 @@ pub fn now() -> Instant {
     now - clock.stood_still
 }
 
-/// Reads the clock of all deadlines regularly, for as long as the I/O thread runs.
+/// Reads the deadline clock regularly, for as long as the I/O thread runs.
 pub(crate) async fn keep_clock() {
     CLOCK.lock().looked = Some(Instant::now());
     let mut ticks = tokio::time::interval(TICK);
@@ -170,8 +174,8 @@ pub(crate) async fn keep_clock() {
 pub struct Deadline(Option<Instant>);
 
 impl Deadline {
-    /// The deadline `timeout` from now. There is none for [`UNLIMITED`], and for a duration that is too long for the
-    /// clock.
+    /// Returns the deadline that is `timeout` from now. The deadline never passes if `timeout` is [`UNLIMITED`], or if
+    /// it would overflow the clock.
     pub fn after(timeout: Duration) -> Self {
         if timeout == UNLIMITED { Self(None) } else { Self(now().checked_add(timeout)) }
     }
@@ -200,8 +204,8 @@ impl Deadline {
         while !self.left().is_zero() {
             let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
         }
-        // Yield, so that data that has already arrived is read first. After this process was stopped, the runtime
-        // learns of such data one turn later than of the timer.
+        // Yield, so that data that has already arrived is read first. When this process resumes after a suspension, the
+        // runtime notices the expired timer one iteration before it notices such data.
         tokio::task::yield_now().await;
     }
 }
@@ -211,26 +215,27 @@ pub fn tenths(duration: Duration) -> String {
     format!("{:.1}s", duration.as_secs_f64())
 }
 
-/// Returns the value of `PEER_DEBUG`, which is part of the name of the node that a debugger will stop. While it is set,
-/// the deadlines of [`Deadline::of_user`] never pass.
+/// Returns the value of `PEER_DEBUG`. The value selects the node to debug, by a substring of the node's name. While the
+/// variable is set, the deadlines of [`Deadline::of_user`] never pass.
 pub fn debugged() -> Option<&'static str> {
     static DEBUGGED: LazyLock<Option<String>> =
         LazyLock::new(|| setting::text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
     DEBUGGED.as_deref()
 }
 
-/// The time between two heartbeats: `HEARTBEAT`, unless a test sets another one.
+/// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or `PEER_DEBUG` is set.
 pub fn heartbeat() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { beat() }
 }
 
-/// The default `net_ticktime`: `TICKTIME`, unless a debugger may hold a node.
+/// Returns the default `net_ticktime`. This is `TICKTIME`, or a much longer time if `PEER_DEBUG` is set, since a
+/// debugger may then pause a node.
 pub fn ticktime() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { TICKTIME }
 }
 
-/// Returns the heartbeat interval without the exception for debugging. A side that does not itself wait for heartbeats
-/// sends them at this interval.
+/// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that sends heartbeats
+/// but does not wait for any.
 pub fn beat() -> Duration {
     let asked = std::env::var(HEARTBEAT_MS).ok().and_then(|text| text.parse().ok());
     asked.filter(|millis| *millis > 0).map_or(HEARTBEAT, Duration::from_millis)

@@ -18,7 +18,7 @@ pub fn text(text: &str) -> Cow<'_, str> {
 
 /// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character boundary.
 pub fn start(text: &str, longest: usize) -> &str {
-    // `str::floor_char_boundary` does this from Rust 1.91 on.
+    // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
     let end = (0..=longest.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or_default()]
 }

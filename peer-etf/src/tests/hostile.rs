@@ -38,7 +38,7 @@ fn a_length_is_no_promise() {
 
 #[test]
 fn nested_terms_have_a_limit() {
-    // Tuples, lists, tails of lists, and maps, each inside the next.
+    // Test each way to nest terms deeply: in tuples, in list items, in list tails and in maps.
     for opening in
         [&[tag::SMALL_TUPLE, 1][..], &[tag::LIST, 0, 0, 0, 1], &[116, 0, 0, 0, 1, 106], &[108, 0, 0, 0, 1, 106]]
     {

@@ -35,7 +35,7 @@ impl CrashWatch {
         Condition::Healthy
     }
 
-    /// Returns `None`, because no tracer can have changed the behaviour of the process.
+    /// Returns `None`. This method describes the side effects of tracing, and this build never traces.
     pub fn remark(&self) -> Option<String> {
         None
     }

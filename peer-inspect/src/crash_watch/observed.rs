@@ -20,7 +20,7 @@ pub(super) struct Observed {
     pub(super) is_fatal: bool,
     /// The stack at the point where the fatal crash began.
     pub(super) site: Option<Site>,
-    /// The latest crash signal that was delivered to a handler, keyed by thread id. Such a signal need not be fatal,
+    /// For each thread id, the latest crash signal that was delivered to a handler. Such a signal need not be fatal,
     /// since some runtimes handle faults and continue.
     pub(super) handled: BTreeMap<u32, Delivery>,
     /// The total number of crash signals that were delivered to handlers.
@@ -63,7 +63,8 @@ impl Observed {
         let earlier = self.handled.get(&stop.tid).filter(|earlier| earlier.registers == registers);
         let fault_address = stop.fault_address().or_else(|| earlier?.fault_address);
         if status.catches_any(&[signal]) {
-            // A handler does not modify the stack frames of the interrupted code, so copying them can wait until later.
+            // Do not copy the stack yet. It can be copied later, because a handler does not modify the stack frames of
+            // the interrupted code.
             self.handled.insert(stop.tid, Delivery { number: self.deliveries, signal, registers, fault_address });
             self.deliveries += 1;
         } else if !status.ignores(signal) && !std::mem::replace(&mut self.is_fatal, true) {
@@ -82,8 +83,9 @@ impl Observed {
                 || Site::at(stop.tid, registers, None).filter(|_| status.code().is_some_and(os::has_exit_site));
             self.site = self.site_of_handler(stop.tid, registers).or_else(of_exit);
         } else if self.deliveries == 1 && self.handled.contains_key(&stop.tid) {
-            // This thread ran the only crash handler so far, and that handler may have asked another thread to end the
-            // process. Prefer the handler's crash site, unless a fault site is already known.
+            // Only one crash handler has run so far, and it ran on this thread. It may have asked another thread to end
+            // the process. So report the place where the handler's signal occurred, unless the site of a fault is
+            // already known.
             let is_explained = self.site.as_ref().is_some_and(|site| site.is_fault);
             if let Some(site) = (!is_explained).then(|| self.site_of_handler(stop.tid, registers)).flatten() {
                 self.site = Some(site);
@@ -91,8 +93,8 @@ impl Observed {
         }
     }
 
-    /// If the thread is inside a crash handler, returns the site where the signal occurred. That is the real crash
-    /// site, although the handler itself ends the process with `abort`, `_exit` or `raise`.
+    /// If the thread is inside a crash handler, returns the site where the signal occurred. This is the real crash
+    /// site. The handler's later call to `abort`, `_exit` or `raise` only ends the process.
     fn site_of_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Site> {
         match traced::in_handler(tid, registers, self.handled.get(&tid).map(Delivery::place), true) {
             InHandler::Yes(handler) => Site::of(&handler),
@@ -108,7 +110,7 @@ impl Delivery {
 }
 
 impl Site {
-    /// Captures the site at which the signal interrupted the thread that now runs `handler`.
+    /// Captures the stack of the code that was interrupted by the signal of `handler`.
     pub(super) fn of(handler: &Handler) -> Option<Self> {
         Self::at(handler.tid, handler.frame.registers, handler.frame.fault_address)
     }

@@ -12,24 +12,25 @@ use crate::os::tracer::Tracer;
 use crate::os::{Stop, StopCause, ThreadStatus};
 use crate::traced::Handler;
 
-/// After a handler has returned, the process is assumed for this long to handle faults routinely.
+/// Once a handler has returned, the process counts as one that handles faults routinely. This status lasts for this
+/// long.
 const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
 /// In a process that handles faults routinely, a handler must run this long before it counts as a crash.
 const ROUTINE: Duration = Duration::from_secs(1);
 
-/// How many times a fault must recur with the same stack frame before it counts as routine. Once is not enough, because
-/// a crash reporter may return once to pass the fault on to the previously installed handler.
+/// How many times a fault must recur with the same stack frame before it counts as routine. One recurrence is not
+/// enough: a crash reporter may cause one when it returns to pass the fault on to the previously installed handler.
 const RECURRENCES: u64 = 2;
 
-/// The results of the checks for a running crash handler so far.
+/// What the checks so far have found out about running crash handlers.
 #[derive(Default)]
 pub(super) struct Looks {
     pub(super) running: Option<Running>,
-    /// When the most recent handler that has since returned was last seen running.
+    /// Set when a handler is found to have returned. It is the time of the last check that saw that handler running.
     returned: Option<Instant>,
 }
 
-/// A signal handler that a check has found running.
+/// A signal handler that was running when the process was checked.
 pub(super) struct Running {
     pub(super) handler: Handler,
     /// The sequence number of the handler's signal, as counted by the tracer. It tells apart two faults that have the

@@ -18,7 +18,7 @@ pub(super) struct Search {
     pub(super) pid: u32,
     /// The crash signals that a tracer saw being delivered to handlers, keyed by thread id.
     pub(super) handled: BTreeMap<u32, Delivery>,
-    /// Whether `handled` is complete, because the tracer has missed no signal.
+    /// Whether the tracer has seen every signal. If so, `handled` is complete.
     pub(super) is_complete: bool,
     /// The thread in which the previous search found a handler.
     pub(super) last: Option<u32>,
@@ -27,17 +27,20 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Runs the search. It reads the stacks of blocked threads from outside, and stops a thread only if the thread is
-    /// suspect and reading it was inconclusive. Returns `Unknown` if a thread that is known to have entered a handler
-    /// could not be examined, or if a suspect thread was not scheduled in time to stop.
+    /// Runs the search. The stacks of blocked threads are read without stopping the threads. A thread is stopped only
+    /// if it is suspect and reading its stack was inconclusive.
+    ///
+    /// Returns `Unknown` in two cases. Either a thread is known to have entered a handler but could not be examined, or
+    /// a suspect thread did not get processor time soon enough to stop.
     pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
             false => Inspected(self.pid).threads().collect(),
         };
         tids.sort_by_key(|tid| Some(*tid) != self.last);
-        // Check both installed handlers and blocked signals. A running handler blocks no signal with `SA_NODEFER`, and
-        // is no longer installed with `SA_RESETHAND`.
+        // Check both the installed handlers and the blocked signals, since either sign of a running handler can be
+        // absent. With `SA_NODEFER`, the handler does not block its signal. With `SA_RESETHAND`, the handler is
+        // uninstalled when it starts.
         let Some(status) = ThreadStatus::read(self.pid) else { return InHandler::No };
         let has_handlers = status.catches_any(&CRASH_SIGNALS);
         let is_suspect = |tid: u32| {
@@ -54,8 +57,9 @@ impl Search {
                 // Trust a negative result, except for the thread that ran the handler last time. That thread is stopped
                 // and checked again, because it may have woken up while its stack was read.
                 Some(InHandler::No) if self.last != Some(tid) || !self.may_trace => {}
-                // A gentle check skips running threads that are not suspect. It therefore misses a busy `SA_NODEFER`
-                // handler, such as Redis's, which is invisible from outside.
+                // A `Gentle` check skips running threads that are not suspect. It therefore misses a handler that uses
+                // `SA_NODEFER` and keeps running, as Redis's does. Such a handler cannot be detected without stopping
+                // its thread.
                 None if self.look == Look::Gentle && !is_suspect(tid) => {}
                 _ => unclear.push(tid),
             }
@@ -73,17 +77,18 @@ impl Search {
         let may_be_inside = |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
         let is_missed =
             unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
-        // Ignore a thread that did not stop because it is waiting for a disk. Its stack was already read from outside,
-        // and it may stay blocked for as long as the test holds its sync.
+        // Ignore a thread that could not stop because it is waiting for disk I/O. Its stack was already read while it
+        // was blocked. It may stay blocked for as long as the test delays its disk sync.
         let is_starved = |tid: &u32| ThreadStatus::read(*tid).is_some_and(|status| !status.is_uninterruptible());
         let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 
-    /// Returns the registers of a thread if it is blocked. Without tracing, only blocked threads can be examined, so
-    /// this waits until `deadline` for a thread that seems to be in a handler to block.
+    /// Returns the registers of a thread if it is blocked in a system call. Without tracing, a running thread cannot be
+    /// examined. In that case, if the thread seems to be in a handler, this waits for it to block, at most until
+    /// `deadline`.
     fn waiting_at(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
-        // A healthy thread blocks either all crash signals or none. Blocking only some suggests that a handler is
+        // A healthy thread masks either all crash signals or none. If it masks only some, a handler is probably
         // running.
         let is_singled_out = |status: ThreadStatus| {
             status.blocks_any(&CRASH_SIGNALS) && !CRASH_SIGNALS.iter().all(|signal| status.blocks_any(&[*signal]))

@@ -103,13 +103,14 @@ impl CrashWatch {
         self.tracer.iter().for_each(|tracer| tracer.catch_up());
     }
 
-    /// Whether the handler might be harmless, and has failed to return only because the process is paused.
+    /// Whether the process is paused inside a handler that may be harmless. Such a handler might return once the
+    /// process resumes.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
         let is_stopped = self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
         is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
     }
 
-    /// Says how tracing may have changed the behaviour of the process.
+    /// Returns a note for the user if tracing may have changed the behaviour of the process.
     pub fn remark(&self) -> Option<String> {
         let what = match self.tracer.as_ref()?.facts().difference? {
             Difference::IgnoredSignal(signal) => {

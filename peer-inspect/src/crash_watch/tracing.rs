@@ -1,4 +1,4 @@
-//! How far a crash watch may disturb its process, and what a check for a crash can find.
+//! The options that limit how much crash detection may disturb a process, and the possible results of a check.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The image of an ELF executable.
+//! Reads the constructors and the build id of the running ELF executable.
 
 use std::ffi::{c_int, c_void};
 
@@ -30,8 +30,8 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
 /// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable, and ends the
 /// iteration.
 unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
-    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
-    // executable; `found` is what `linker_id` passed. A note's size is checked against its segment.
+    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. `found` is the
+    // pointer that `linker_id` passed. The size of each note is checked against the size of its segment.
     unsafe {
         let info = &*info;
         let found = &mut *found.cast::<Option<Vec<u8>>>();

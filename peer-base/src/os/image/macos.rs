@@ -1,4 +1,4 @@
-//! The image of a Mach-O executable. `mach-o/loader.h` describes the format.
+//! Reads the constructors and the build id of the running Mach-O executable. `mach-o/loader.h` describes the format.
 
 use std::ffi::{CStr, c_char, c_ulong};
 use std::slice;
@@ -26,7 +26,7 @@ pub(crate) fn constructors() -> Vec<usize> {
 
 fn section(segment: &CStr, name: &CStr) -> &'static [u8] {
     let mut size = 0;
-    // SAFETY: the result is null, or `size` bytes of the executable, which stay mapped.
+    // SAFETY: `getsectiondata` returns null, or a pointer to `size` bytes of the executable. These bytes stay mapped.
     unsafe {
         let start = getsectiondata(_NSGetMachExecuteHeader(), segment.as_ptr(), name.as_ptr(), &raw mut size);
         if start.is_null() { &[] } else { slice::from_raw_parts(start, size as usize) }

@@ -4,9 +4,9 @@
 //! stack. Then the node dies as usual. If the server has closed the console descriptor, the node dies at once. The
 //! origin gets the exit status from the keeper in either case.
 //!
-//! In a node that has no `main`, this handler also reports stack overflows. The standard library installs its own
-//! handler only when it calls `main`, so a node that serves before `main` would otherwise die of SIGSEGV without a
-//! message.
+//! This handler also reports stack overflows in a node that runs from a constructor and never reaches `main`. The
+//! standard library installs its own overflow handler only when it calls `main`. Without a handler, such a node would
+//! die of SIGSEGV without a message.
 
 use std::cell::{Cell, RefCell};
 use std::ffi::{c_int, c_void};
@@ -56,12 +56,11 @@ static IS_SEEN: AtomicU32 = AtomicU32::new(0);
 /// The value of [`WATCHED`] while a crashing thread waits for the origin to copy its stack.
 const ANNOUNCED: i32 = -1;
 
-/// Installs the handler for the first `count` signals.
+/// Installs the handler for the first `count` signals in `CRASH_SIGNALS`.
 fn install(count: usize) {
     for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
         previous.get_or_init(|| {
-            // SAFETY: the actions are zeroed, which is valid for them, and the handler only does what a signal handler may
-            // do.
+            // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe operations.
             unsafe {
                 let (mut action, mut previous): (libc::sigaction, libc::sigaction) =
                     (std::mem::zeroed(), std::mem::zeroed());
@@ -74,7 +73,7 @@ fn install(count: usize) {
     }
 }
 
-/// Reports stack overflows of the threads that call [`watch_this_thread`] from now on.
+/// Turns on stack overflow reports. They cover each thread that later calls [`watch_this_thread`].
 pub(super) fn handle_stack_overflow() {
     INSTALLED.store(true, Ordering::Relaxed);
     install(2);
@@ -116,8 +115,8 @@ pub fn watch_this_thread() {
     if stack.0.is_null() {
         return;
     }
-    // SAFETY: the attributes are initialised by the first call, read, and destroyed; the handler's stack is stored in a
-    // thread local, which disables it before it is freed.
+    // SAFETY: `pthread_getattr_np` initialises the attributes before they are read and destroyed. The handler's stack
+    // is stored in a thread local, whose destructor disables the stack before freeing it.
     unsafe {
         let mut attributes: libc::pthread_attr_t = std::mem::zeroed();
         if libc::pthread_getattr_np(libc::pthread_self(), &raw mut attributes) != 0 {
@@ -150,7 +149,8 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
         if overflows {
             libc::abort();
         }
-        // Restores the previous action. When this returns, the same fault occurs again.
+        // Restore the previous signal action. After this handler returns, the same fault occurs again and triggers that
+        // action.
         let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
         if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
             libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
@@ -166,7 +166,7 @@ unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: 
 /// Captures the caller's registers. They are valid only as long as the caller's stack frame is live.
 #[inline(always)]
 pub(super) fn own_context() -> libc::ucontext_t {
-    // SAFETY: a context is zeroed, which is valid for it, before the C library fills it.
+    // SAFETY: all zeroes is a valid `ucontext_t`, which `getcontext` then fills in.
     unsafe {
         let mut context: libc::ucontext_t = std::mem::zeroed();
         libc::getcontext(&raw mut context);
@@ -192,8 +192,8 @@ pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
     [0; 4]
 }
 
-/// Asks the origin to inspect this process before it ends, and waits for that. Only the first crash is announced.
-/// `registers` are the registers at the fault.
+/// Asks the origin to inspect this process, and waits until it has done so. Only the first crash is announced.
+/// `registers` holds the register values at the time of the fault.
 fn announce(registers: FrameRegisters) {
     let Some((console, _)) = CONSOLE.get().filter(|(console, before)| inode(console) == *before) else { return };
     // SAFETY: `getpid` has no arguments and cannot fail.
@@ -251,7 +251,7 @@ pub fn has_unseen_crash() -> bool {
     before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
 }
 
-/// Whether the location of the `exit` call helps to explain this exit status: false for success and for a panic.
+/// Whether a report should show where `exit` was called with this status. This is false for success and for a panic.
 pub fn has_exit_site(status: c_int) -> bool {
     status != 0 && status != PANICKED
 }

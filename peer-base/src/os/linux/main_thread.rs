@@ -44,9 +44,9 @@ impl Activity {
 
     /// Whether the thread has blocked since `before`.
     ///
-    /// One context switch is subtracted per major fault, because a busy thread also gives up its processor while the
-    /// kernel reads its code from disk. Some faults cause no switch, so a sleeping thread counts as blocked regardless
-    /// of the counters.
+    /// A busy thread also causes a context switch when the kernel reads its code from disk. So one switch is subtracted
+    /// for each major page fault. This can subtract too much, since some faults cause no switch. A thread that is
+    /// asleep now therefore always counts as blocked.
     fn has_waited_since(self, before: Self) -> bool {
         // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
         let faults = self.major_faults + u64::from(self.state == b'D');

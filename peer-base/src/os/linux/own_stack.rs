@@ -18,7 +18,7 @@ use crate::util::timeouts::Deadline;
 /// The maximum number of stack bytes that are copied.
 const STACK: usize = 256 << 10;
 
-/// A request to copy a stack. The signalled thread fills in its registers and stack bytes.
+/// A request to copy a stack. The signalled thread stores its registers and its stack bytes here.
 struct Copy {
     registers: Snapshot,
     stack: Vec<u8>,
@@ -54,7 +54,7 @@ fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
 }
 
 /// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
-/// not respond before the deadline, because it has exited or blocks the signal.
+/// not respond before the deadline. That happens if the thread has exited or blocks the signal.
 pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let memory = File::open("/proc/self/mem").ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
@@ -63,8 +63,9 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let copy = Box::into_raw(Box::new(copy));
     TID.store(tid, Ordering::Release);
     REQUEST.store(copy, Ordering::Release);
-    // SAFETY: the action is zeroed, which is valid for it, and its handler only does what a signal handler may do. The
-    // signal goes to a thread of this process. `copy` is shared until `is_done`, or until it is taken back.
+    // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe operations. The signal
+    // goes to a thread of this process. `copy` is freed only after the handler has set `is_done`, or after this thread
+    // has removed the unclaimed request from `REQUEST`.
     unsafe {
         let signal = libc::SIGRTMAX() - 3;
         let mut action: libc::sigaction = std::mem::zeroed();
@@ -99,8 +100,8 @@ pub fn copy_own_stack() -> Option<ThreadSample> {
 }
 
 unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
-    // SAFETY: the kernel passes a valid context. A request lives until `is_done`. `pread` is allowed in a handler, and
-    // `errno` is restored for the code that the signal has interrupted.
+    // SAFETY: the kernel passes a valid context. A claimed request stays allocated until `is_done` is set. `pread` is
+    // async-signal-safe, and `errno` is restored for the interrupted code.
     unsafe {
         if TID.load(Ordering::Acquire) != thread_id() {
             return;

@@ -13,8 +13,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Reads the registers from the context of a signal handler. By then, the kernel has set up an interrupted system
-    /// call to be restarted.
+    /// Reads the registers from the context of a signal handler. If the signal interrupted a system call, the kernel
+    /// has already reset the registers to restart that system call.
     pub fn at_signal(context: &libc::ucontext_t) -> Self {
         #[cfg(target_arch = "x86_64")]
         let call = [libc::REG_RAX, libc::REG_RDI].map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
@@ -25,14 +25,14 @@ impl Snapshot {
         Self { frame: crash::registers(context), call }
     }
 
-    /// Returns the first argument of the system call `call`, if the thread is currently in that call.
+    /// If the thread is in the system call with the number `call`, returns the first argument of that system call.
     pub fn argument_of(&self, call: libc::c_long) -> Option<u64> {
         (self.call[0] == call as u64).then_some(self.call[1])
     }
 
     pub fn for_unwinding(&self) -> Registers {
-        // Ignore small and negative values: on aarch64, the result of a finished call (a count or an error) replaces
-        // the futex address.
+        // Ignore small and negative values, which are not addresses. On aarch64, a finished system call overwrites the
+        // futex address with its result, which is a count or an error code.
         let futex = self.argument_of(libc::SYS_futex).filter(|address| address.cast_signed() >= 4096);
         Registers { futex, ..Registers::at_crash(self.frame) }
     }

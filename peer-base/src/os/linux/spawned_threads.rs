@@ -1,10 +1,13 @@
-//! Gives the threads of `std::thread` a stack for signal handlers, in a node that has no `main`.
+//! Gives each thread of `std::thread` an alternate stack for signal handlers, in a node that never reaches `main`.
 //!
-//! The standard library provides such stacks only after it has called `main`, and has no stable hook for new threads.
-//! Without such a stack, the kernel cannot run any handler after a stack overflow. So this module replaces
-//! `pthread_create` in the executable's import table, in this process only. Defining a `pthread_create` symbol instead
-//! would also affect servers, and would hide a sanitizer's version of the function. If the executable does not import
-//! the function, nothing changes.
+//! Without an alternate stack, the kernel cannot run any handler after a stack overflow. The standard library provides
+//! these stacks only after it has called `main`, and it has no stable hook for new threads.
+//!
+//! So this module replaces `pthread_create` in the executable's import table, which affects only this process. If the
+//! executable does not import the function, nothing changes.
+//!
+//! Defining a `pthread_create` symbol would have two drawbacks: it would also affect servers, and it would hide a
+//! sanitizer's version of the function.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
@@ -91,13 +94,15 @@ unsafe extern "C-unwind" fn start(argument: *mut c_void) -> *mut c_void {
     OF_STD.get().map_or(ptr::null_mut(), |routine| unsafe { routine(argument) })
 }
 
-/// The results of [`replace_import`]. Both end the iteration at the first object, which is the executable.
+/// The return values of [`replace_import`]. Both are nonzero, so `dl_iterate_phdr` stops after the first object, which
+/// is the executable.
 const REPLACED: c_int = 1;
 const UNCHANGED: c_int = 2;
 
 unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: *mut c_void) -> c_int {
-    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. A slot holds the
-    // address of a function with the type of `create`, and is writable during the write.
+    // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. Each import
+    // table slot holds a pointer to a function with the same type as `create`. The slot is made writable before it is
+    // written.
     unsafe {
         let (base, headers) =
             ((*info).dlpi_addr as usize, slice::from_raw_parts((*info).dlpi_phdr, (*info).dlpi_phnum.into()));
@@ -128,11 +133,12 @@ unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: 
 /// # Safety
 /// `dynamic` is the address of the dynamic section of a 64-bit executable that is loaded at `base`.
 unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
-    // SAFETY: the section is a list of tags and values that ends with the tag 0. The loader has used the same tables.
+    // SAFETY: the dynamic section is a list of tag-value pairs that ends with the tag 0. The tables that it points to
+    // are valid, since the loader has already used them.
     unsafe {
         let entries = (0..).map(|at| (dynamic as *const [usize; 2]).add(at).read()).take_while(|[tag, _]| *tag != 0);
         let value = |wanted| entries.clone().find(|[tag, _]| *tag == wanted).map(|[_, value]| value);
-        // The loader adds the base to these values, unless the section is read-only.
+        // The loader has already added `base` to these addresses, unless the dynamic section is read-only.
         let address = |tag| value(tag).map(|value| if value < base { base + value } else { value });
         let table = |start, bytes| {
             Some(slice::from_raw_parts(address(start)? as *const [u64; 3], value(bytes)? / size_of::<[u64; 3]>()))

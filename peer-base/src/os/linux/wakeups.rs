@@ -22,8 +22,8 @@ pub struct Wakeups {
 }
 
 impl Wakeups {
-    /// Creates an instance whose first wait returns immediately. `copy` duplicates each descriptor that the instance
-    /// keeps, and so chooses its number.
+    /// Creates an instance whose first wait returns immediately. Each descriptor that the instance keeps is duplicated
+    /// with `copy`, which lets the caller choose the descriptor numbers.
     pub fn new(connection: BorrowedFd<'_>, copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>) -> io::Result<Self> {
         let (epoll, connection) = (copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?, copy(connection)?);
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
@@ -34,7 +34,7 @@ impl Wakeups {
 
     /// Waits for a wake-up. It may return early.
     pub fn wait(&self) {
-        // Fails if a signal interrupts it.
+        // The error is ignored: the wait fails if a signal interrupts it, and returning early is allowed.
         let _ = epoll::wait(&self.epoll, &mut [MaybeUninit::uninit()], None);
     }
 
@@ -76,16 +76,18 @@ impl Arrivals {
         Ok(matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN))
     }
 
-    /// Wakes a thread again if a read has left bytes or the end of the stream unconsumed.
+    /// Triggers another wake-up if the stream is still readable. It stays readable if a read did not consume all bytes,
+    /// or did not reach a pending end of stream.
     pub fn repeat(&self, stream: &TcpStream) {
-        // It cannot fail for a registered descriptor.
+        // `epoll::modify` cannot fail for a registered descriptor.
         let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
     }
 }
 
-/// Immediately acknowledges the data that a TCP connection has received. Erlang holds back its next message until the
-/// acknowledgement arrives, and the kernel would delay it by 40 ms. The setting lasts for only one read.
+/// Immediately acknowledges the data that a TCP connection has received. The kernel would otherwise delay the
+/// acknowledgement by 40 ms, and Erlang waits for it before sending the next message. The socket option lasts for only
+/// one read.
 pub fn acknowledge(socket: &OwnedFd) {
-    // Fails if the connection has ended, which the next read reports.
+    // This fails if the connection has ended. The error is ignored, since the next read reports the end.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);
 }

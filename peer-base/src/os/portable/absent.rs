@@ -1,4 +1,4 @@
-//! Stubs for the features that POSIX does not provide. The book's page on platforms lists the consequences.
+//! Stubs for the features that POSIX does not provide. The user guide's page on platforms lists the consequences.
 
 use std::ffi::{CStr, CString};
 use std::os::fd::{BorrowedFd, OwnedFd};
@@ -16,13 +16,13 @@ pub fn expect_exit() {}
 pub fn catch_crashes() {}
 pub fn save_last_words(_: CString, _: &'static OwnedFd) {}
 
-// Optional tuning, which is skipped here.
+// These functions only tune optional settings, so the stubs do nothing.
 
 pub fn set_process_name(_: &CStr) {}
 pub fn set_session_priority(_: i32) {}
 pub fn acknowledge(_: &OwnedFd) {}
 
-// Optional information. These stubs return a neutral value.
+// These functions only provide optional information, so the stubs return a neutral value.
 
 pub fn dies_with_parent() -> bool {
     false

@@ -1,4 +1,4 @@
-//! The exit and the terminal of this process.
+//! Registers exit handlers for this process, and finds the origin's terminal.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::path::PathBuf;

@@ -16,7 +16,7 @@ const WITH_ZOMBIES: u64 = 1;
 /// The capacity of the buffer for listing pids. It exceeds the number of possible pids.
 const PIDS: usize = 100_000;
 
-/// A process, as the kernel showed it a moment ago.
+/// A snapshot of a process's entry in the kernel's process table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub pid: u32,
@@ -68,7 +68,7 @@ pub fn is_exiting(pid: u32) -> bool {
 
 pub fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
-    // SAFETY: the call takes the size of the buffer in bytes. It returns the number of pids.
+    // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of pids.
     let count = unsafe { libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int) };
     // The kernel lists the newest process first, and includes itself with pid 0.
     pids.into_iter().take(usize::try_from(count).unwrap_or_default()).rev().filter(|pid| *pid != 0)
@@ -92,8 +92,8 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
 
 /// Returns the environment of a process. It is empty for a program that System Integrity Protection restricts.
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // The `sysctl` also fails during an `exec`. Return `None` then, and an empty environment only if the process is
-    // exiting.
+    // A failed `sysctl` gives an empty environment only if the process is exiting. Otherwise return `None`, since the
+    // `sysctl` also fails during an `exec`.
     arguments_and_environment(pid).map(|(_, environment)| environment).or_else(|| is_exiting(pid).then(Vec::new))
 }
 
@@ -116,13 +116,13 @@ fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
 
 pub fn executable(pid: u32) -> PathBuf {
     let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
-    // SAFETY: the call takes the size of the buffer. It returns the length of the path, or 0.
+    // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path, or 0.
     let length = unsafe { libc::proc_pidpath(pid.cast_signed(), path.as_mut_ptr().cast(), path.len() as u32) };
     path.truncate(usize::try_from(length).unwrap_or_default());
     OsString::from_vec(path).into()
 }
 
-/// Returns `None`: the only call that reads the umask also changes it for all threads.
+/// Returns `None`, because the only system call that reads the umask also changes it for all threads.
 pub fn own_umask() -> Option<u32> {
     None
 }
@@ -131,8 +131,8 @@ pub fn changed_signals() -> Option<u64> {
     None
 }
 
-/// Returns the path of this executable. After a rebuild, the path leads to a different file, which a node's build id
-/// then reveals.
+/// Returns the path of this executable. After a rebuild, the path leads to the new file. A node that is started from
+/// that file has a different build id, which reveals the mismatch.
 pub fn own_executable() -> &'static Path {
     static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
         // The kernel has no path for a deleted file.

@@ -1,4 +1,4 @@
-//! The processes of Linux, from `/proc`.
+//! Reads the process table of Linux from `/proc`.
 
 use std::fs;
 use std::io::Read;
@@ -11,11 +11,11 @@ use rustix::io::Errno;
 use crate::os::unix::valgrind;
 use crate::util::name;
 
-/// The kernel's flags of a thread that is ending: `PF_EXITING`, which is set before its files are closed, and
-/// `PF_SIGNALED`, which a fatal signal sets even earlier.
+/// The kernel flags that mark an exiting thread. `PF_EXITING` is set before the thread's files are closed. A fatal
+/// signal sets `PF_SIGNALED` even earlier.
 const EXITING: u32 = 0x4 | 0x400;
 
-/// A process, as `/proc` showed it a moment ago.
+/// A snapshot of a process's entry in `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub pid: u32,
@@ -49,7 +49,7 @@ impl Seen {
 
     /// Whether the process is a zombie: it has exited, but its parent has not reaped it.
     pub fn has_ended(&self) -> bool {
-        // The first thread of a process may end before the others.
+        // Check the thread count too, since the main thread may exit before the other threads.
         matches!(self.state, b'Z' | b'X') && self.threads <= 1
     }
 
@@ -58,8 +58,8 @@ impl Seen {
         self.state == b'T' && self.stands_still()
     }
 
-    /// Whether SIGSTOP has taken effect, so that no thread of the process runs. A thread in an uninterruptible wait
-    /// counts as stopped, since it stops before it returns from the kernel.
+    /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an uninterruptible
+    /// wait counts as stopped, since it will stop before it returns to user space.
     pub fn stands_still(&self) -> bool {
         let still = |state: u8| matches!(state, b'T' | b't' | b'D' | b'Z' | b'X');
         if self.threads <= 1 {
@@ -72,11 +72,11 @@ impl Seen {
     }
 }
 
-/// Whether a process is exiting or has exited. The kernel sets the exiting flag before it closes the process's files,
-/// so this is true before any other process can notice the exit.
+/// Whether a process is exiting or has exited. This becomes true before any other process can notice the exit, because
+/// the kernel sets the exiting flag before it closes the process's files.
 pub fn is_exiting(pid: u32) -> bool {
     match fs::read(format!("/proc/{pid}/stat")) {
-        // The first thread of a process may end long before the others.
+        // Check all threads, since the main thread may exit long before the others.
         Ok(stat) => is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat)),
         // These two errors mean that the process was reaped before or during the read. Any other error says nothing
         // about the process.
@@ -126,7 +126,8 @@ pub fn is_debugged() -> bool {
     own_status(["TracerPid:"], 10).is_some_and(|[pid]| pid != 0)
 }
 
-/// The umask of this process. The system call could only read it by changing it for all threads.
+/// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it also changes the mask
+/// for all threads.
 pub fn own_umask() -> Option<u32> {
     own_status(["Umask:"], 8).and_then(|[mask]| mask.try_into().ok())
 }
@@ -138,7 +139,7 @@ pub fn changed_signals() -> Option<u64> {
 
 /// Reads numeric fields from `/proc/self/status`.
 fn own_status<const N: usize>(fields: [&str; N], radix: u32) -> Option<[u64; N]> {
-    // The file reports no size, so `fs::read` would need several small reads.
+    // Reserve the capacity up front. Files in `/proc` report no size, so `fs::read` would need several small reads.
     let mut status = Vec::with_capacity(4 << 10);
     fs::File::open("/proc/self/status").ok()?.take(u64::MAX).read_to_end(&mut status).ok()?;
     let status = String::from_utf8_lossy(&status);
@@ -156,7 +157,7 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
     strings(&fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default())
 }
 
-/// Returns the environment with which a process executed its program, as `NAME=value` entries. Returns `None` while an
+/// Returns the environment that a process received in its last `exec`, as `NAME=value` entries. Returns `None` while an
 /// `exec` is in progress.
 #[cfg(not(linux_backend))]
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
@@ -182,8 +183,8 @@ pub fn executable(pid: u32) -> PathBuf {
     format!("/proc/{pid}/exe").into()
 }
 
-/// Returns a path to the running executable. It leads to the same file even after a rebuild has replaced the original
-/// path, so versions cannot get mixed.
+/// Returns a path to the running executable. The path leads to the same file even after a rebuild has replaced the
+/// executable on disk. New processes therefore run the same version as this one.
 pub fn own_executable() -> &'static Path {
     // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path there.
     static UNDER_VALGRIND: LazyLock<Option<PathBuf>> = LazyLock::new(|| valgrind::is_running().then(name::own_path));

@@ -9,12 +9,14 @@ use rand::rngs::SysRng;
 
 use crate::os::{image, processes};
 
-/// The linker's build id of this executable or, without one, a hash of the file itself.
+/// Returns a hash of the build id that the linker wrote into this executable. If there is no such id, hashes the whole
+/// file.
 pub fn build_id() -> u128 {
     static ID: OnceLock<u128> = OnceLock::new();
     *ID.get_or_init(|| match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
         Some(bytes) => hash(&bytes),
-        // A random id matches no other build, so all functions will be called by name.
+        // The build cannot be identified, so use a random id that matches no other process. Remote calls then identify
+        // all functions by name.
         None => UnwrapErr(SysRng).random::<u128>(),
     })
 }

@@ -1,8 +1,10 @@
 //! The notice that a crashing node writes to its console. It tells the origin where to find the crashing thread's
 //! stack.
 //!
-//! The node then waits until the origin has inspected it. The crashing thread may hold the lock on the control
-//! connection, so the notice is sent as a console line, which the origin does not display.
+//! After writing the notice, the node waits until the origin has inspected the node.
+//!
+//! The notice cannot use the control connection, because the crashing thread may hold that connection's lock. The
+//! origin does not display the notice as console output.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -68,7 +70,7 @@ impl CrashNotice {
     }
 }
 
-/// Joins a notice that two reads of the console have split.
+/// Reassembles a notice that was split across two reads of the console.
 #[derive(Default)]
 pub struct NoticeJoiner {
     held: Vec<u8>,

@@ -10,13 +10,14 @@ use tokio::io::unix::AsyncFd;
 /// The flag that makes a send to a closed socket fail without raising SIGPIPE. rustix lacks this flag on macOS.
 pub const SEND_QUIETLY: SendFlags = SendFlags::from_bits_retain(libc::MSG_NOSIGNAL.cast_unsigned());
 
-/// Registers a descriptor with the I/O thread, which must be the current runtime.
+/// Registers a descriptor with the I/O thread's runtime. That runtime must be the current tokio runtime.
 pub fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
     #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement")]
     AsyncFd::with_interest(fd, interest)
 }
 
-/// Makes a TCP socket writable only when the kernel has sent everything. Returns false for any other descriptor.
+/// Configures a TCP socket to poll as writable only after the kernel has sent all queued data. Returns false if the
+/// descriptor is not a TCP socket.
 pub fn be_writable_when_sent(socket: &OwnedFd) -> bool {
     /// The socket option from `netinet/tcp.h`. libc and socket2 do not define it on macOS.
     const TCP_NOTSENT_LOWAT: i32 = if cfg!(target_os = "macos") { 0x201 } else { 25 };

@@ -1,9 +1,9 @@
-//! In a container, and on a host that lacks its libraries, this executable runs from a *portable copy*: a folder that also
-//! has its loader and its libraries.
+//! Support for running this executable from a *portable copy*: a folder that contains the executable, its dynamic
+//! loader and its shared libraries. A portable copy is used in containers, and on hosts that lack these libraries.
 //!
-//! The loader finds these libraries through `LD_LIBRARY_PATH`. The host's own programs must not see this setting. So
-//! each process of this executable removes the setting at startup, and passes it on only to other processes of this
-//! executable.
+//! The loader finds the libraries through `LD_LIBRARY_PATH`. The host's own programs must not inherit this setting. So
+//! each process that runs this executable removes the setting at startup. It passes the setting on only when it starts
+//! this executable again.
 
 use std::ffi::OsString;
 use std::sync::OnceLock;
@@ -44,7 +44,8 @@ pub fn hide_variable(start: &Start) {
     }
 }
 
-/// Returns the name and value of the environment variable that a new process of this executable needs to start, if any.
+/// Returns the name and value of the environment variable that must be set to start this executable again. Returns
+/// `None` if this process does not run from a portable copy.
 pub fn variable() -> Option<(&'static str, &'static str)> {
     Some((LIBRARY_PATH, FOLDER.get()?))
 }

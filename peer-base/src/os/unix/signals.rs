@@ -9,11 +9,12 @@ pub fn ignore_sigpipe() {
     unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
 }
 
-/// Resets signals to their default actions: those in the bit set `changed`, or all if it is `None`. Otherwise a signal
-/// that a parent ignored, as `nohup` does, would stay ignored in all descendants.
+/// Resets signals to their default actions. `changed` is a bit set of the signals to reset, and `None` selects all
+/// signals. Without the reset, a signal that a parent such as `nohup` ignored would stay ignored in all descendants.
 pub fn reset_signals(changed: Option<u64>) {
     for signal in (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1)) {
-        // SAFETY: SIG_DFL runs no code. The C library refuses its own signals, and those that do not exist.
+        // SAFETY: SIG_DFL runs no code. The C library rejects invalid signal numbers, and the signals that it reserves
+        // for itself.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
     }
 }

@@ -1,4 +1,5 @@
-//! Copies of thread stacks, as plain data. A node sends them to an origin that cannot trace it.
+//! Copies of thread stacks, as plain data. A node sends these copies if its origin cannot read the stacks with
+//! `ptrace`.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,7 @@ impl Registers {
     }
 }
 
-/// The stacks that a process has copied of its own threads, and what is needed to unwind them.
+/// Copies of a process's thread stacks, taken by the process itself, with the data needed to unwind them.
 #[derive(Serialize, Deserialize)]
 pub struct ProcessCopy {
     pub threads: Vec<ThreadSample>,
@@ -61,8 +62,8 @@ impl ThreadSample {
     }
 }
 
-/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. After a stack overflow,
-/// the address is in the guard mapping below the stack.
+/// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. Unreadable mappings are
+/// skipped, because after a stack overflow `address` lies in the guard mapping below the stack.
 pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
     let number = |text| u64::from_str_radix(text, 16).ok();
     let mappings = maps.lines().filter_map(|line| {

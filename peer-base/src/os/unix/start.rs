@@ -1,4 +1,5 @@
-//! Code that runs before main: a constructor of this executable, its arguments, and the other constructors.
+//! Runs code before `main`, in a constructor of this executable. That code can access the command-line arguments and
+//! run the remaining constructors.
 
 use std::ffi::{CStr, OsString, c_char, c_int};
 use std::os::unix::ffi::OsStringExt;
@@ -8,8 +9,9 @@ use crate::os::image;
 /// A function that the loader calls before main, with the arguments of main.
 pub type Constructor = extern "C" fn(c_int, *mut *mut c_char, *const *const c_char);
 
-/// Runs a function before `main`. On Linux, it runs after the standard library's constructor (priority 99), which
-/// stores the arguments. It runs before all constructors without a priority, so that their output reaches the console.
+/// Runs a function before `main`. On Linux, the function runs after the standard library's constructor (priority 99),
+/// which stores the arguments. The function runs before all constructors that have no priority, so that the console
+/// captures the output of those constructors.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! before_main {
@@ -33,7 +35,7 @@ macro_rules! before_main {
 }
 pub use before_main;
 
-/// The arguments of a constructor. This value proves that the process has not reached its main.
+/// The arguments that the loader passed to a constructor. Holding a `Start` proves that `main` has not begun.
 #[derive(Debug)]
 pub struct Start {
     argc: c_int,
@@ -77,12 +79,13 @@ impl Start {
         }
     }
 
-    /// Runs the constructors that the loader would run after the current one. This is for a process that never returns
-    /// from the current constructor. Every node needs them: they initialize static objects of linked C++ libraries, and
-    /// the tables of other crates.
+    /// Runs the constructors that the loader would run after the current one. Use this in a process that never returns
+    /// from the current constructor. Every node needs these constructors, because they initialize the static objects of
+    /// linked C++ libraries and the tables of other crates.
     pub fn run_later_constructors(&self) {
         for address in image::constructors().into_iter().skip_while(|address| *address != self.own as usize).skip(1) {
-            // SAFETY: it is a constructor of this executable, and the loader would call it next, with the same arguments.
+            // SAFETY: `address` is a constructor of this executable. The loader would call it next, with the same
+            // arguments.
             unsafe { std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp) };
         }
     }

@@ -14,14 +14,15 @@ const TABLE: RawWakerVTable = RawWakerVTable::new(clone, wake_by_ref, wake_by_re
 /// Calls `poll` with a waker that calls `on_clone` whenever it is cloned. Each such clone is a plain clone of `waker`.
 pub fn poll_observed<T>(waker: &Waker, on_clone: &(dyn Fn() + Sync), poll: impl FnOnce(&mut Context<'_>) -> T) -> T {
     let observed = Observed { waker, on_clone };
-    // SAFETY: the functions of the table keep the contract of `RawWaker`. `observed` lives longer than this waker, since
-    // the context lends it only to `poll`, and clones of it do not refer to `observed`. Other threads may clone it, too.
+    // SAFETY: the functions in `TABLE` keep the contract of `RawWaker`, also when other threads clone the waker.
+    // `observed` outlives the waker, since the waker is only lent to `poll`. Clones of the waker do not refer to
+    // `observed`.
     let waker = unsafe { Waker::from_raw(RawWaker::new((&raw const observed).cast(), &TABLE)) };
     poll(&mut Context::from_waker(&waker))
 }
 
 unsafe fn clone(data: *const ()) -> RawWaker {
-    // SAFETY: the data pointer of this table always refers to a living `Observed`.
+    // SAFETY: a waker that uses `TABLE` always has a data pointer to a live `Observed`.
     let observed = unsafe { &*data.cast::<Observed<'_>>() };
     (observed.on_clone)();
     let clone = ManuallyDrop::new(observed.waker.clone());
