@@ -1,4 +1,5 @@
-//! What a server can use on Windows. No origin starts a node there, so all of it behaves as in a process that is not one.
+//! Stubs of the server API for Windows. Nodes are not supported there, so every item behaves as it does in a process
+//! that is not a node.
 
 mod failure;
 mod mailbox;

@@ -1,8 +1,7 @@
 //! Lets a server run as a node of a `peer` test, so that the test can call functions in it.
 //!
-//! A server depends on this crate, and its tests depend on `peer`. This crate contains no test harness and no fault
-//! injection, and it starts no processes. The features that the tests enable in `peer` do not add any of those to the
-//! server.
+//! A server depends on this crate, and its tests depend on the crate `peer`. This crate contains no test harness and no
+//! fault injection, and it starts no processes. That stays true whichever features of `peer` the tests enable.
 //!
 //! ```
 //! /// A test calls this with `server.apply("mydb", "rows", ())`.
@@ -28,18 +27,21 @@
 //! | wait for the test and the other nodes | [`barrier`] |
 //! | shut down in order | [`on_stop`], [`stopping`] |
 //!
-//! `peer` re-exports these items, and their examples are written from a test's point of view. Where an example has
-//! `peer::node::name()` or `peer::mailbox(..)`, a server writes `peer_node::name()` or `peer_node::mailbox(..)`.
+//! The crate `peer` re-exports these items, and their examples are written from a test's point of view. Where an
+//! example has `peer::node::name()` or `peer::mailbox(..)`, a server writes `peer_node::name()` or
+//! `peer_node::mailbox(..)`.
 //!
-//! On Windows, the crate compiles to stubs that behave as in a process that is not a node. They omit barriers.
+//! On Windows, the crate compiles to stubs, which behave as if the process were not a node. There are no stubs for
+//! barriers.
 //!
 //! # Features
-//! - `erlang`: the module `erlang`, and this server as a peer of an Erlang node. The feature `erlang` of `peer` enables it,
-//!   too.
+//! - `erlang`: adds the module `erlang`, and lets an Erlang node start this server as its peer. The feature `erlang` of
+//!   the crate `peer` also enables this feature.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-// The hidden modules are the interface to `peer-runtime`. A module imports only those declared above it.
+// The hidden modules are the interface to `peer-runtime`. Each module imports only the modules that are declared above
+// it.
 #[cfg(all(unix, feature = "erlang"))]
 #[doc(hidden)]
 pub use peer_etf as term;

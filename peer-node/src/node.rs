@@ -1,4 +1,4 @@
-//! The node runtime: it boots, serves the calls of its origin, and shuts down in order.
+//! The node runtime. It boots the node, serves the calls from the origin, and shuts the node down.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -43,7 +43,7 @@ pub fn has_not_entered() -> bool {
     boot::PREPARED.lock().is_some()
 }
 
-/// Makes this process a node and reports it as started, if an origin started it as one. Otherwise does nothing.
+/// If an origin started this process as a node, activates the node and reports it as started. Otherwise does nothing.
 ///
 /// Call this function in the first line of main, in an executable that is started with the option `exec`. Main
 /// continues to run concurrently with the node. When main returns, the process ends. Dropping the result does nothing.
@@ -58,8 +58,8 @@ pub fn enter() -> Node {
     node
 }
 
-/// Makes this process a node as [`enter`] does, but does not report it as started. Call [`Node::started`] when the
-/// server listens. Until then, calls to the node fail.
+/// Makes this process a node as [`enter`] does, but does not report it as started. Call [`Node::started`] once the
+/// server is listening. Until then, calls to the node fail.
 ///
 /// ```no_run
 /// # struct Arguments { port: u16 }
@@ -100,12 +100,15 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reports that this node is started. Does nothing the second time, and in a process that is not a node.
+    /// Reports to the origin that this node has started. Only the first call has an effect. In a process that is not a
+    /// node, this method does nothing.
     ///
-    /// A test may stop the node right after this call, so register stop hooks, call [`stopping`] or install a SIGTERM
-    /// handler first. If main does one of these just after the call instead,
-    /// `Shutdown::Graceful` still waits for it, until 500 ms after main first blocks. The
-    /// kernel can also block a busy thread, so do not rely on more than 500 ms.
+    /// A test may stop the node right after this call. So set up the shutdown first: register stop hooks, call
+    /// [`stopping`] or install a SIGTERM handler.
+    ///
+    /// If main sets up the shutdown just after this call instead, `Shutdown::Graceful` still waits for that setup. The
+    /// wait ends 500 ms after main first blocks. The kernel can also block a busy thread, so do not rely on more than
+    /// 500 ms.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();
@@ -134,8 +137,11 @@ pub fn name() -> String {
     name::own()
 }
 
-/// The IP address at which the test and other nodes reach this process. `Peer::ip` returns the same
-/// address in the origin. It is the value of `PEER_IP`, which the origin sets on other hosts, or 127.0.0.1 by default.
+/// The IP address at which the test and other nodes reach this process. In the origin, `Peer::ip` returns the same
+/// address.
+///
+/// The address is the value of `PEER_IP`, or 127.0.0.1 by default. The origin sets that variable for peers on other
+/// hosts.
 ///
 /// ```
 /// assert!(peer::node::ip().is_loopback());
@@ -154,7 +160,8 @@ pub fn addr(port: u16) -> SocketAddr {
     SocketAddr::new(ip(), port)
 }
 
-/// The arguments of this node: exactly those of the option `args`. Empty in a process that is not a node.
+/// Returns exactly the arguments that the origin passed in the start option `args`. Returns an empty list in a process
+/// that is not a node.
 ///
 /// ```
 /// use peer::prelude::*;

@@ -9,8 +9,10 @@ use peer_base::util::threads;
 ///
 /// This function needs no runtime and starts none, so it works on every thread: in a synchronous test, in `Drop`, in
 /// the initializer of a static, and inside a tokio runtime. Inside a runtime, it also blocks the other tasks of the
-/// calling thread. In the `Drop` of a `thread_local!`, tokio's own thread-locals may already be destroyed, so only
-/// `kill` and `stop` are guaranteed to work there.
+/// calling thread.
+///
+/// The `Drop` of a `thread_local!` is a special case, because tokio's own thread-locals may already be destroyed. Only
+/// the futures of `kill` and `stop` are guaranteed to work there.
 ///
 /// This function is not meant for the futures of other crates. Futures that need tokio's timers or sockets panic
 /// without a runtime, and can hang if this call blocks the only thread of their runtime.
@@ -32,7 +34,7 @@ use peer_base::util::threads;
 /// # Ok(()) }
 /// ```
 pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
-    // Disable tokio's cooperative budget. A task that exhausts it is woken only by its scheduler, which this call
-    // blocks.
+    // Disable tokio's cooperative budget. Only the scheduler can wake a task that has used up its budget, and this
+    // function blocks the scheduler's thread.
     threads::block_on(tokio::task::unconstrained(future.into_future()))
 }

@@ -1,4 +1,4 @@
-//! Encodes serde values as payloads, in one of three encodings. The message header says which one.
+//! Encodes serde values as payloads, in one of three encodings. The message header names the encoding.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -41,8 +41,8 @@ impl Encoding {
     }
 }
 
-// Callers that know the encoding use the functions below directly, so that their types are compiled for that encoding
-// only.
+// Callers that know the encoding use the functions below directly. The compiler then generates code for their types in
+// that encoding only.
 
 pub(crate) fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
@@ -86,8 +86,8 @@ pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, Str
     whole(value, bytes)
 }
 
-/// Whether `bytes` encode the `Err` variant of a `Result`, in postcard or MessagePack. For most results, checking the
-/// first byte is enough.
+/// Whether `T` is a `Result`, and `bytes` encode its `Err` variant in postcard or MessagePack. The leading bytes are
+/// checked first, because that check rules out most values.
 pub fn is_err<T>(bytes: &[u8]) -> bool {
     (bytes.starts_with(&[1]) || bytes.starts_with(b"\x81\xa3Err"))
         && std::any::type_name::<T>().starts_with("core::result::Result<")

@@ -52,8 +52,8 @@ impl Message {
     }
 }
 
-/// The name of the type that the receiver gets for a value of type `name`. References, strings and slices arrive as
-/// owned types.
+/// Maps the name of a sent type to the name of the type that the receiver gets. References, strings and slices arrive
+/// as owned types.
 fn owned_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
     match name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
@@ -162,12 +162,12 @@ impl Mailboxes {
         }
     }
 
-    /// Puts `message` into its mailbox. The error is a console note, which says that a message was dropped, or that the
+    /// Puts `message` into its mailbox. Returns `Err` with a note for the console if a message was dropped, or if the
     /// mailbox is not open yet.
     pub(crate) fn put(&self, message: Message) -> Result<(), String> {
         let name = message.to.name().to_owned();
-        // Ranks may send to each other before all have opened their mailboxes, so an early message to the root scope's
-        // mailboxes causes no console note.
+        // The nodes that run the same test body (the ranks) may send to each other before all of them have opened their
+        // mailboxes. So an early message to a mailbox of the root scope causes no console note.
         let may_be_early = matches!(message.to, Target::Address { table: ROOT, .. });
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
@@ -249,8 +249,9 @@ impl<T: DeserializeOwned> Mailbox<T> {
     /// Waits for the next message, at most 5 s.
     ///
     /// # Errors
-    /// `is_timeout` if no message arrived in time; `is_noconnection` if the scope of the mailbox has ended; `is_codec`
-    /// if the message is not a `T`. The `is_codec` error names both types, and only the mismatched message is lost.
+    /// - `is_timeout`: no message arrived in time.
+    /// - `is_noconnection`: the scope of the mailbox has ended.
+    /// - `is_codec`: the message is not a `T`. The error names both types. Only that message is lost.
     pub async fn recv(&self) -> Result<T, Error> {
         self.recv_within(CALL).await
     }

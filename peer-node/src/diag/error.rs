@@ -1,4 +1,4 @@
-//! The error type of all operations. Its text is meant for people, and programs should use its methods.
+//! The error type of all operations. Its text is meant for people. Code should inspect an error through its methods.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub use exception::{Class, Exception};
 
 /// The error of every operation of this crate.
 ///
-/// The error text names the operation and the node, says what happened and, if known, what to do about it. The text
+/// The error text names the operation and the node. It says what happened and, if known, what to do about it. The text
 /// ends with the node's last output, with colours removed and other control characters escaped. The methods distinguish
 /// OTP's `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
 ///
@@ -74,14 +74,15 @@ pub enum ErrorKind {
     NameInUse,
     /// The requested release of OTP is not installed.
     NotAvailable,
-    /// The node is not connected: it is booting, stopping, or down for this reason.
+    /// The node is not connected, because it is booting, stopping or down. If it is down, the field says why.
     NoConnection(Option<Reason>),
-    /// The control process has ended, so there is nothing left to stop or to call.
+    /// The origin's task that controls the peer (OTP's control process) has ended, so the peer cannot be stopped or
+    /// called.
     NoProcess(Option<Reason>),
     BootFailed {
         /// Why the process went down, if it was spawned at all.
         reason: Option<Reason>,
-        /// Whether the same start may succeed a moment later.
+        /// Whether the cause is a resource shortage or a time-out, so that a retry may succeed.
         is_infrastructure: bool,
     },
     /// A message or a reply exceeds the limit of the connection.
@@ -95,7 +96,7 @@ pub enum ErrorKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Break {
-    /// The participants disagree on who takes part, or the caller is not a participant.
+    /// The participants disagree on who takes part in the barrier, or the caller is not a participant.
     Refused,
     Down(Reason),
     TimedOut,
@@ -135,7 +136,8 @@ impl Error {
         self
     }
 
-    /// Removes the advice to set a longer limit, for a report that knows why the node does not answer.
+    /// Removes the advice to set a longer time limit. A failure report does this if it knows why the node does not
+    /// answer.
     #[doc(hidden)]
     pub fn without_timeout_hint(mut self) -> Self {
         self.0.timeout_hint = None;
@@ -160,14 +162,13 @@ impl Error {
         self
     }
 
-    /// Whether a boot failed because of a resource shortage or a time-out, so that the same start may succeed a moment
-    /// later.
+    /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry may succeed.
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
         matches!(&self.0.kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
     }
 
-    /// Removes the last output of the node, for a report that shows it elsewhere.
+    /// Removes the node's last output from the error. A failure report does this if it shows that output elsewhere.
     #[doc(hidden)]
     pub fn without_output(mut self) -> Self {
         self.0.output = None;
@@ -222,8 +223,8 @@ impl Error {
         }
     }
 
-    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The text shows that error,
-    /// its causes, and the source location of the `?` in the function.
+    /// Whether the remote function returned the `Err` of a [`peer::Result`](crate::Result). The text of this error then
+    /// shows the returned error, its causes, and the source location of the `?` in the function.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -276,7 +277,7 @@ impl Error {
         self.0.kind == ErrorKind::NameInUse
     }
 
-    /// Whether the `StartOptions::release` of OTP is not installed. Common Test's `not_available`.
+    /// Whether the OTP release that `StartOptions::release` requests is not installed. Common Test's `not_available`.
     pub fn is_not_available(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NotAvailable)
     }
@@ -328,7 +329,7 @@ impl Error {
         matches!(self.0.kind, ErrorKind::Barrier(_))
     }
 
-    /// Returns why the node is down, if the operation failed for that reason.
+    /// If the operation failed because the node is down, returns why the node went down.
     ///
     /// See [`node::halt`](crate::node::halt) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
@@ -341,7 +342,7 @@ impl Error {
         }
     }
 
-    /// Returns the full name of the node, `name@host`, if the error concerns one.
+    /// Returns the full name, `name@host`, of the node that this error is about, if there is such a node.
     pub fn node(&self) -> Option<&str> {
         self.0.node.as_deref()
     }
@@ -376,7 +377,7 @@ impl fmt::Display for Error {
     }
 }
 
-// Prints the text of `Display`, since `unwrap` and a test's `Result` use `Debug`.
+// Prints the same text as `Display`, because `unwrap` and the test harness print errors with `Debug`.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

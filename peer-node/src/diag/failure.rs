@@ -10,7 +10,8 @@ use std::time::SystemTime;
 /// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
 /// `?`.
 ///
-/// `Failure` does not implement `std::error::Error`, so that every type that does can be converted to it.
+/// `Failure` itself does not implement `std::error::Error`. This allows a conversion to `Failure` from every type that
+/// implements that trait.
 ///
 /// In a test with nodes, the conversion blocks briefly while the test records the state of its nodes. So avoid `Failure` for
 /// errors that a loop handles and retries.
@@ -34,7 +35,8 @@ static MADE: AtomicBool = AtomicBool::new(false);
 
 static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
-/// Receives each failure that is formatted with `Debug`, as libtest does with the error that a test returns.
+/// A callback that receives each failure that is formatted with `Debug`. libtest formats the error that a test returns
+/// in this way.
 static READER: OnceLock<fn(&Failure)> = OnceLock::new();
 
 /// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call has an effect.
@@ -78,15 +80,16 @@ impl Failure {
     }
 }
 
-/// Notifies the failure observer. Runs on the thread that panics or returns an error with `?`, before that thread drops
-/// any values.
+/// Calls the callback that `observe` has set. Runs on the thread that panics or returns an error with `?`, before that
+/// thread drops any values.
 pub fn met() {
     if let Some(observer) = OBSERVER.get() {
         observer();
     }
 }
 
-/// Sets the observer of all later failures. Only the first call has an effect.
+/// Sets a callback that runs at every later panic, and whenever a `Failure` is created. Only the first call has an
+/// effect.
 pub fn observe(observer: fn()) {
     let _ = OBSERVER.set(observer);
 }

@@ -24,7 +24,8 @@ pub(super) struct BuiltIn {
 impl Functions for BuiltIn {
     fn run(&self, call: Invocation, done: Done) {
         let Some(cluster) = self.cluster.upgrade() else { return };
-        // Do not decode the arguments of calls to other modules: they may be large, and this may be the I/O thread.
+        // Do not decode the arguments of calls to other modules. The arguments may be large, and this code may run on
+        // the I/O thread.
         if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
             return self.others.run(call, done);
         }

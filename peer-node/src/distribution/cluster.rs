@@ -25,8 +25,8 @@ use super::{epmd, socket};
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{Atom, Pid, Reference};
 
-/// Time limit from the first attempt to connect to a node until both sides have proved that they know the cookie. OTP
-/// has the same limit.
+/// The time limit for connecting to a node. It runs from the first attempt until both sides have proved that they know
+/// the cookie. OTP has the same limit.
 const HANDSHAKE: Duration = Duration::from_secs(7);
 /// How long a sender waits for space in the send queue of a node that reads slowly.
 const QUEUE_SPACE: Duration = Duration::from_secs(30);
@@ -45,7 +45,8 @@ pub(super) struct Cluster {
     monitors: Mutex<Vec<UnboundedSender<NodeChange>>>,
 }
 
-/// A node connected to this node or disconnected from it. [`NodeMonitor`] reports these events.
+/// An event that says that another node has connected to this node, or has disconnected. [`NodeMonitor`] reports these
+/// events.
 ///
 /// Needs the feature `erlang`.
 ///
@@ -77,12 +78,12 @@ pub enum NodeEvent {
     },
 }
 
-/// A [`NodeEvent`], with the facts that the public event only describes as text.
+/// A [`NodeEvent`], and a flag that says whether the other node timed out. The public event has this fact only as text.
 #[derive(Clone, Debug)]
 pub struct NodeChange {
     /// The event that [`NodeMonitor::next`] returns.
     pub event: NodeEvent,
-    /// Whether the node is down because it has missed its ticks.
+    /// Whether the node counts as down because it sent nothing, not even a keep-alive tick, for the whole ticktime.
     pub was_silent: bool,
 }
 
@@ -168,7 +169,7 @@ impl Cluster {
     /// Accepts the connection of another node.
     pub(super) async fn accept(self: Arc<Self>, stream: TcpStream) {
         let accepted = io_thread::within(Deadline::after(HANDSHAKE), connect::accept(&self.own, &self.peers, stream));
-        // Ignore callers that do not complete the handshake.
+        // Ignore incoming connections that do not complete the handshake.
         if let Some(Ok(Some(accepted))) = accepted.await {
             // Ignore a write error: the next read from the connection fails, too.
             let _ = socket::write(&accepted.stream, &accepted.acknowledgement).await;
@@ -185,7 +186,8 @@ impl Cluster {
             }
         };
         if self.peers.lock().is_current(node, attempt) {
-            // If an old connection still exists, the other node has already lost it and this node has not noticed yet.
+            // An old connection to this node may still be recorded. The other node has already given it up, so close
+            // it.
             self.disconnect(node, "the node has connected again");
         }
         {
@@ -208,7 +210,8 @@ impl Cluster {
         self.lose(node, Some(&connection), &reason);
     }
 
-    /// Makes `node` send a sign of life: monitors an unregistered name there, which the node answers at once.
+    /// Checks that `node` is alive by monitoring a name that is not registered there. A live node answers such a
+    /// monitor request at once.
     fn probe(self: &Arc<Self>, node: &Atom) {
         let Some(from) = self.user.get().cloned() else { return };
         let (item, reference) = (Item::Name(Atom::new("$peer_probe")), self.table.lock().reference());
@@ -221,7 +224,7 @@ impl Cluster {
         self.lose(node, None, &DisconnectReason::Other(reason.to_owned()))
     }
 
-    /// Closes the connection to `node`. If `only` is given, does so only if `only` is still the current connection.
+    /// Closes the connection to `node`. If `only` is given and is not the current connection, does nothing.
     fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &DisconnectReason) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
@@ -230,7 +233,8 @@ impl Cluster {
             self.report(&NodeChange { event, was_silent: matches!(reason, DisconnectReason::Silent(_)) });
             connection
         };
-        // Close the connection before notifying the processes, so that no later signal is lost in its send queue.
+        // Close the connection before notifying the processes. Otherwise a signal that they send in response could be
+        // queued on this connection, and be lost.
         connection.close();
         self.table.lock().lose(node);
         true
@@ -429,7 +433,8 @@ impl NodeMonitor {
         Ok(self.next_change(timeout).await?.event)
     }
 
-    /// Like [`next`](Self::next), but also returns whether a lost node was silent.
+    /// Like [`next`](Self::next), but also returns whether a node went down because it sent nothing for the whole
+    /// ticktime.
     #[doc(hidden)]
     pub async fn next_change(&mut self, timeout: Duration) -> Result<NodeChange, Error> {
         let deadline = Deadline::of_user(timeout);

@@ -147,8 +147,8 @@ pub(super) struct Accepted {
     pub(super) acknowledgement: Vec<u8>,
 }
 
-/// A guard for an incoming connection attempt. Dropping it marks the attempt as failed, so a successful handshake
-/// forgets the guard.
+/// A guard for an incoming connection attempt. Dropping the guard marks the attempt as failed. After a successful
+/// handshake, the guard is passed to `mem::forget`.
 struct Admitted<'a> {
     peers: &'a Mutex<Peers>,
     node: &'a Atom,

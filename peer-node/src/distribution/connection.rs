@@ -1,4 +1,5 @@
-//! A connection to another node, after the handshake: frames, ticks and a queue.
+//! A connection to another node, after the handshake. It reads frames, queues outgoing frames, and sends ticks
+//! (keep-alive frames).
 
 use std::convert::Infallible;
 use std::fmt;
@@ -27,12 +28,13 @@ const NEXT_FRAME: Duration = Duration::from_millis(1);
 const FULL: usize = 1 << 20;
 /// A tick: an empty frame that shows that the sender is alive.
 const TICK: [u8; 4] = [0; 4];
-/// The other node counts as lost after it has sent nothing for this many quarters of the ticktime.
+/// The other node counts as lost after this many consecutive checks find that it has sent nothing. A check runs every
+/// quarter of the ticktime.
 const SILENT: u32 = 4;
 
 /// Why a connection ended.
 pub(super) enum DisconnectReason {
-    /// The other node sent nothing for this ticktime.
+    /// The other node sent nothing for the whole ticktime. The field holds the ticktime.
     Silent(Duration),
     Other(String),
 }
@@ -50,8 +52,8 @@ impl fmt::Display for DisconnectReason {
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming message would wake
-    /// that thread.
+    /// The non-blocking socket. It is not registered with the I/O thread, because every incoming message would then
+    /// wake that thread.
     stream: Arc<TcpStream>,
     pub(super) capabilities: Capabilities,
     queue: Mutex<Queue>,
@@ -61,7 +63,7 @@ pub(super) struct Connection {
     waits: Notify,
     /// Notified when the send queue has shrunk and is not full.
     room: Notify,
-    /// How many bytes have arrived since the last check.
+    /// How many bytes have arrived since `tick` last checked for silence.
     heard: AtomicUsize,
 }
 
@@ -167,8 +169,8 @@ impl Connection {
             () = self.tick(ticktime, probe) => DisconnectReason::Silent(ticktime),
         };
         self.close();
-        // Let the reader finish, so that processes receive all arrived messages before they learn that the connection
-        // is lost.
+        // Let the reader finish first. Processes must receive the messages that have already arrived before they learn
+        // that the connection is lost.
         read.await;
         why
     }
@@ -212,7 +214,7 @@ impl Connection {
         }
     }
 
-    /// Triggers a write for held-back frames, in case no other frame follows them in time.
+    /// Makes sure that a frame from `send_with_next` is written after a short delay, even if no other frame follows it.
     async fn write_waiting(&self) -> Infallible {
         loop {
             self.waits.notified().await;
@@ -221,14 +223,16 @@ impl Connection {
         }
     }
 
-    /// Sends ticks, and returns when the other node has been silent for too long. The other node does not answer ticks
-    /// and may have a longer ticktime, so `probe` sends a request that it must answer.
+    /// Sends ticks, and returns when the other node has been silent for too long.
+    ///
+    /// A live node can be silent too, because Erlang nodes do not answer ticks and may have a longer ticktime. So
+    /// halfway to the limit, this method calls `probe`, which sends a request that the other node must answer.
     async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
         let mut silent = 0;
         while silent < SILENT {
             Deadline::after(ticktime / 4).passed().await;
-            // Count loop iterations instead of elapsed time: if this process was suspended, it has not yet read the
-            // data that arrived meanwhile.
+            // Count loop iterations instead of elapsed time. If this process was suspended, much time has passed, but
+            // data from the other node may be waiting unread.
             silent = if self.heard.swap(0, Ordering::Relaxed) == 0 { silent + 1 } else { 0 };
             self.send_tick();
             if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {

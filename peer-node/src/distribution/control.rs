@@ -143,8 +143,8 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
     };
     parts.tuple()?;
     let operation = parts.unsigned()?;
-    // Several operation numbers share an arm, because the traced variant of an operation only adds a trailing trace
-    // token.
+    // Several operation numbers share a match arm. For example, the traced variant of an operation differs only by a
+    // trace token at the end.
     let control = match operation {
         1 => Control::Link { from: pid(&mut parts)?, to: pid(&mut parts)? },
         2 | 12 | 22 | 23 => {
@@ -226,8 +226,8 @@ impl Item {
 }
 
 impl Control {
-    /// Encodes the start of this message's frame, up to the payload. The caller sends `payload`, a term without the
-    /// version byte, after it. Returns `None` if the frame would exceed [`LARGEST`].
+    /// Encodes the part of this message's frame that precedes the payload. The caller must send that part and then
+    /// `payload`, which is a term without the version byte. Returns `None` if the frame would exceed [`LARGEST`].
     pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
         // In the older form of an exit, the reason is the last item of the tuple.

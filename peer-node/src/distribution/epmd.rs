@@ -19,7 +19,7 @@ pub(super) const FIND: u8 = 122;
 pub(super) const FOUND: u8 = 119;
 pub(super) const LIST: u8 = 110;
 pub(super) const HIDDEN: u8 = 72;
-/// The version of the handshake since OTP 23.
+/// The version of the distribution handshake that OTP 23 and later use.
 pub(super) const VERSION: u16 = 6;
 
 /// The maximum size of EPMD's list of names, in bytes.

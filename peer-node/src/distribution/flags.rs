@@ -56,8 +56,8 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
 
 /// Formats `flags` as the content of an argument file.
 pub fn write(flags: &[Flag]) -> String {
-    // `erl` reads single-quoted text as a shell does, except for backslashes. So escape backslashes, like quotes,
-    // outside the quotes.
+    // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash like a quote
+    // character: close the quotes, write the escaped character, and reopen the quotes.
     let quoted = |char: char| if matches!(char, '\'' | '\\') { format!("'\\{char}'") } else { char.to_string() };
     let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
     let line =

@@ -104,8 +104,8 @@ impl fmt::Debug for Done {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Task {
     pub(super) call: Invocation,
-    /// For an `erpc` call, the tag that goes first in the exit reason. `erpc` receives the outcome through that exit
-    /// reason.
+    /// Set for an `erpc` call. `erpc` receives the outcome as the exit reason of the process, and that reason is a
+    /// tuple that starts with this tag.
     tag: Option<Vec<u8>>,
 }
 
@@ -160,7 +160,7 @@ pub(super) fn invocation(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result
     Ok(Invocation { module, function, arguments: buffers::copy(reader.skip()?), leader })
 }
 
-/// Returns the exit reason of a plain process whose only call had this outcome.
+/// Converts the outcome of a function to the exit reason of the process that was spawned to run it, without `erpc`.
 fn exit_reason(outcome: Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Returned(_) => atom("normal"),

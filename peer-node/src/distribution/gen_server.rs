@@ -32,8 +32,8 @@ impl Caller {
         &self.0
     }
 
-    /// Builds the reply message for an encoded answer. If the caller has an alias, the reply goes to the alias, which
-    /// drops late replies.
+    /// Builds the reply message for an encoded answer. If the caller has a process alias, the reply goes to the alias.
+    /// Erlang then drops a reply that arrives after the caller has timed out.
     pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
         let Self(pid, tag) = self;
         let control = match alias(tag) {

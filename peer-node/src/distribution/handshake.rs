@@ -12,9 +12,9 @@ use crate::term::Atom;
 const MANDATORY: u64 = 0x0107_0F94;
 /// A single flag that stands for all `MANDATORY` flags. Newer OTP releases may send only this flag.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
-/// The further capabilities of this node: monitors, also by name; Unicode I/O; small atoms; trace labels; exit
-/// payloads; unlink IDs; spawn requests; large pids; aliases; native records. The node supports neither the atom cache
-/// nor fragments.
+/// The optional capabilities that this node supports: monitors (by pid and by name), Unicode I/O, small atoms, trace
+/// labels, exit payloads, unlink IDs, spawn requests, large pids, aliases and native records. The node supports neither
+/// the atom cache nor fragments.
 const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
 
 /// The capability flags of another node. Nodes written in C or Java lack some flags that every `erl` node has.
@@ -51,8 +51,8 @@ impl Identity {
     }
 }
 
-/// Returns a random creation number for a new incarnation of a node. It avoids 0 to 3, which denote releases before OTP
-/// 23.
+/// Returns a random creation number, which distinguishes this run of a node from earlier runs with the same name. It is
+/// never 0 to 3, because those values denote releases before OTP 23.
 pub(crate) fn creation() -> u32 {
     UnwrapErr(SysRng).random::<u32>() | 4
 }
@@ -63,7 +63,7 @@ pub(crate) fn named(name: &str) -> Vec<u8> {
     [b"snamed:", &length[..], name.as_bytes(), &creation().to_be_bytes()].concat()
 }
 
-/// The status with which the accepting node answers the introduction of the connecting node.
+/// The status that the accepting node sends in answer to the first handshake message of the connecting node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Ok,
@@ -112,8 +112,8 @@ pub(crate) struct Introduction {
 }
 
 impl Introduction {
-    /// Encodes this node's introduction. On the accepting side, `challenge` holds this node's challenge and the
-    /// connecting node's capabilities.
+    /// Encodes the handshake message in which this node states its name. On the accepting side, `challenge` holds this
+    /// node's challenge and the connecting node's capabilities.
     pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
         let mut out = vec![b'N'];
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
@@ -185,7 +185,7 @@ pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> 
     message.strip_prefix(b"a").is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
 }
 
-/// Compares the proof with the digest in constant time.
+/// Compares the received digest `proof` with the expected `digest`, in constant time.
 fn is_same(proof: &[u8], digest: &[u8; 16]) -> bool {
     let differs = proof.iter().zip(digest).fold(0, |differs, (a, b)| differs | (a ^ b));
     proof.len() == digest.len() && std::hint::black_box(differs) == 0

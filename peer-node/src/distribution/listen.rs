@@ -11,7 +11,7 @@ use super::connect;
 /// The listening options of a node, as set by the flags of `erl`.
 #[derive(Clone, Debug, Default)]
 pub struct Listen {
-    /// Whether the node accepts no connections, from `-dist_listen false`.
+    /// True if the node does not listen for connections, as set by `-dist_listen false`.
     pub is_off: bool,
     /// The address to listen on, from `inet_dist_use_interface`.
     pub interface: Option<IpAddr>,

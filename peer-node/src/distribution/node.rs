@@ -40,9 +40,10 @@ use crate::term::{self, Atom, Pid, Reference};
 /// Other nodes can call the `#[remote]` functions of this process, and
 /// send messages to its [`Process`]es.
 ///
-/// By default it uses an EPMD of its own: the nodes of a test never touch the EPMD of the machine, and leave no daemon.
-/// [`Erlang::cluster`](crate::erlang::Erlang::cluster) starts Erlang nodes that join the cluster. If you start `erl`
-/// yourself, set the environment variable `ERL_EPMD_PORT`, the same cookie, and `-start_epmd false`.
+/// By default, the node uses a private EPMD (Erlang's port mapper daemon) inside this process. So the nodes of a test
+/// never touch the machine's EPMD, and leave no daemon behind. [`Erlang::cluster`](crate::erlang::Erlang::cluster)
+/// starts Erlang nodes that join the cluster. If you start `erl` yourself, set the environment variable
+/// `ERL_EPMD_PORT`, use the same cookie, and pass `-start_epmd false`.
 ///
 /// ```no_run
 /// use peer::erlang::{self, Erlang};
@@ -105,8 +106,8 @@ impl NodeOptions {
         self
     }
 
-    /// Sets the cookie, which all nodes of a cluster share. A process that knows it can run any command on the Erlang
-    /// nodes. The default is random.
+    /// Sets the cookie, which all nodes of a cluster share. Anyone who knows the cookie can run any command on the
+    /// Erlang nodes. The default is a random cookie.
     pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
         self.cookie = Some(cookie.into());
         self
@@ -174,7 +175,7 @@ impl NodeOptions {
         built_in::serve(&cluster);
         user::serve(&cluster);
         let accepting = listener.map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
-        // A message to a registered name needs a sender pid, which this process provides.
+        // A message to a registered name needs a sender pid. The Erlang process `sender` exists to provide that pid.
         let sender = Process::new(cluster.clone());
         Ok(Node { cluster, sender, accepting, _registration: registration, _epmd: server })
     }
@@ -186,8 +187,8 @@ fn failed(step: &str, error: io::Error) -> Error {
     Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
 }
 
-/// Registers a node with EPMD. Returns `None` if the registration fails but the node has a fixed port, and so needs no
-/// EPMD.
+/// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed registration returns
+/// `None` instead of an error.
 async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     if address.ip().is_loopback() {
@@ -264,7 +265,7 @@ impl Drop for Node {
 impl Node {
     /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's `net_kernel:stop/0`.
     pub async fn stop(self) {
-        // After the timeout, the remaining messages to a node that does not read are discarded.
+        // If another node is not reading, the wait times out, and the remaining messages to that node are discarded.
         let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
     }
 
@@ -273,8 +274,9 @@ impl Node {
         &self.cluster.own.name
     }
 
-    /// Returns the cookie. You need it for nodes that [`Erlang::cluster`](crate::erlang::Erlang::cluster) does not
-    /// start. Note that other users of the machine can read a cookie that is passed on a command line.
+    /// Returns the cookie. You need it to start an Erlang node without
+    /// [`Erlang::cluster`](crate::erlang::Erlang::cluster). Note that other users of the machine can read a cookie that
+    /// is passed on a command line.
     pub fn cookie(&self) -> &str {
         &self.cluster.own.cookie
     }
@@ -428,7 +430,7 @@ impl Node {
         Member(Arc::clone(&self.cluster))
     }
 
-    /// Creates a process of this node. OTP's `spawn/1`.
+    /// Creates an Erlang process on this node: a pid with a mailbox. OTP's `spawn/1`.
     pub fn process(&self) -> Process {
         Process::new(self.cluster.clone())
     }

@@ -21,8 +21,8 @@ pub(super) struct Peers {
     is_closed: bool,
 }
 
-/// The connection state of another node. It can have both a connection and an attempt, if the node restarted before its
-/// old connection was found to be lost.
+/// The connection state of another node. A connection and a connection attempt can exist at the same time. This happens
+/// if the other node restarts and reconnects before this node notices that the old connection is lost.
 #[derive(Debug, Default)]
 struct Peer {
     connection: Option<Arc<Connection>>,
@@ -99,9 +99,11 @@ impl Peers {
         attempt.is_some_and(|attempt| attempt.number == number)
     }
 
-    /// Makes attempt `number` the current one, even if a later attempt of this node has replaced it. This is needed
-    /// once the other node has accepted the attempt, because that node refuses other attempts until this one ends.
+    /// Makes the outgoing attempt `number` the current attempt, even if this node has started a later attempt since.
     /// Returns false if no outgoing attempt is pending any more.
+    ///
+    /// Call this when the other node has accepted attempt `number`. That node refuses all other attempts until the
+    /// accepted attempt ends.
     pub(super) fn prefer(&mut self, node: &Atom, number: u64) -> bool {
         let attempt = self.nodes.get_mut(node).and_then(|peer| peer.attempt.as_mut());
         let Some(attempt) = attempt.filter(|attempt| attempt.is_ours) else { return false };
@@ -109,7 +111,8 @@ impl Peers {
         true
     }
 
-    /// Records the connection of an attempt. Returns false if another attempt has replaced it.
+    /// Records that attempt `number` has established `connection`. Returns false if that attempt is no longer the
+    /// current one.
     pub(super) fn up(&mut self, node: &Atom, number: u64, connection: &Arc<Connection>) -> bool {
         if !self.is_current(node, number) {
             return false;
@@ -124,7 +127,7 @@ impl Peers {
         true
     }
 
-    /// Records that an attempt has failed, unless another one has replaced it.
+    /// Records that attempt `number` has failed. Does nothing if that attempt is no longer the current one.
     pub(super) fn fail(&mut self, node: &Atom, number: u64, error: &Error) {
         if !self.is_current(node, number) {
             return;
@@ -138,8 +141,8 @@ impl Peers {
         self.forget(node);
     }
 
-    /// Removes and returns the connection to `node`. If `only` is given, does so only if `only` is still the current
-    /// connection.
+    /// Removes and returns the connection to `node`. If `only` is given and is not the current connection, returns
+    /// `None`.
     pub(super) fn take(&mut self, node: &Atom, only: Option<&Arc<Connection>>) -> Option<Arc<Connection>> {
         let peer = self.nodes.get_mut(node)?;
         let is_meant = |connection: &mut Arc<Connection>| only.is_none_or(|only| Arc::ptr_eq(only, connection));

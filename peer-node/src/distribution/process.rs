@@ -1,4 +1,4 @@
-//! A process of this node, as Erlang sees it: a pid and a mailbox.
+//! An Erlang process on this node. It consists of a pid and a mailbox.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 ///
 /// Needs the feature `erlang`.
 ///
-/// [`Node::process`](super::Node::process) creates a process, and dropping it ends it with the reason `normal`. Unlike
-/// an ordinary Erlang process, it does not exit when a linked process exits. Instead it receives a [`Signal`], as with
-/// `trap_exit`.
+/// [`Node::process`](super::Node::process) creates a `Process`. Dropping the value ends the process with the reason
+/// `normal`. Unlike an ordinary Erlang process, a `Process` does not exit when a linked process exits. Instead it
+/// receives a [`Signal`], as with `trap_exit`.
 ///
 /// ```
 /// use peer::erlang::{self, Atom, Pid};

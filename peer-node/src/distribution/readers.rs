@@ -1,7 +1,7 @@
 //! The two threads that read a connection to another node.
 //!
-//! The thread that reads a call also runs it, which avoids waking another thread. Only one of the two threads runs a
-//! call at a time, so the other thread can always read.
+//! The thread that reads a call request also runs the function, which avoids waking another thread. Only one of the two
+//! threads runs a function at a time, so the other thread can always read.
 
 use std::cell::Cell;
 use std::io::{self, Read};
@@ -27,7 +27,7 @@ thread_local! {
     static DEFERRED: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
 }
 
-/// Whether this thread is a reader that is free to run a call.
+/// Whether this thread is one of the two reader threads, and may run a function now.
 pub(crate) fn may_defer() -> bool {
     MAY_DEFER.get()
 }
@@ -44,7 +44,7 @@ struct Readers {
     arrivals: Arrivals,
     /// The consumer, and the channel that reports why the connection ended. `None` after the connection has ended.
     consumer: Mutex<Option<(Consumer, oneshot::Sender<String>)>>,
-    /// Held by the thread that runs a call.
+    /// A lock that a reader thread holds while it runs a function.
     busy: Mutex<()>,
 }
 

@@ -26,7 +26,7 @@ pub enum Event {
         item: Item,
         reason: Vec<u8>,
     },
-    /// The process of a spawn request has started. Its exit arrives later as an [`Event::Down`].
+    /// A spawn request has succeeded. The exit of the new process arrives later as an [`Event::Down`].
     Spawned {
         request: Reference,
     },
@@ -53,7 +53,8 @@ struct Process {
     links: HashSet<Pid>,
     /// The ID of each unlink request that the other process has not yet acknowledged.
     unlinks: HashMap<Pid, u64>,
-    /// The processes that monitor this process, each with the pid or name by which it referred to this process.
+    /// The processes that monitor this process. Each entry holds the pid of the monitoring process, and the pid or name
+    /// that its monitor request used for this process.
     watchers: HashMap<Reference, (Pid, Item)>,
     /// The processes that this process monitors. A process whose spawn request is still pending is recorded with an
     /// empty name.
@@ -154,8 +155,8 @@ impl Table {
                     let exit = Control::LinkExit { from: to, to: from.clone() };
                     return vec![Sent::new(&from, exit, atom("noproc"))];
                 };
-                // Ignore the link if our unlink request is still in flight, because that request will remove the link
-                // on the other side.
+                // Ignore the link request if the local process has sent an unlink request that is not acknowledged yet.
+                // That unlink request will remove the link on the other side.
                 if !process.unlinks.contains_key(&from) {
                     process.links.insert(from);
                 }
@@ -206,7 +207,8 @@ impl Table {
         Vec::new()
     }
 
-    /// Delivers an exit signal. A process that runs one function has no inbox, and so does not trap exits.
+    /// Delivers an exit signal. A process that was spawned to run one function has no inbox, so it does not trap exits.
+    /// Such a process ends, unless the reason is `normal`.
     fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
         if self.find(to).is_some_and(|process| process.inbox.is_closed()) && !is_atom(&reason, "normal") {
             return self.end(to, &reason);
@@ -222,7 +224,7 @@ impl Table {
                 *item = Item::Pid(pid);
                 self.deliver(&to, Event::Spawned { request });
             }
-            // The process that sent the spawn request has ended, so remove its monitor.
+            // The process that sent the spawn request has ended, so remove its monitor on the new process.
             (None, Ok(pid)) => {
                 let demonitor = Control::Demonitor { from: to, item: Item::Pid(pid.clone()), reference: request };
                 return vec![Sent::new(&pid, demonitor, Vec::new())];
@@ -235,7 +237,7 @@ impl Table {
         Vec::new()
     }
 
-    /// Links a process of this node with another one.
+    /// Links the local process `pid` to the process `other`.
     pub(super) fn link(&mut self, pid: &Pid, other: &Pid) -> Vec<Sent> {
         let Some(process) = self.find(pid) else { return Vec::new() };
         process.unlinks.remove(other);
@@ -256,7 +258,7 @@ impl Table {
         vec![Sent::new(other, unlink, Vec::new())]
     }
 
-    /// Records that a process monitors something on `node`, and returns the reference for the request.
+    /// Records that `pid` monitors the process `item` on `node`. Returns the reference to use in the monitor request.
     pub(super) fn watch(&mut self, pid: &Pid, node: &Atom, item: Item) -> Reference {
         let reference = self.reference();
         if let Some(process) = self.find(pid) {

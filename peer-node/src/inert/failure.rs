@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
-/// A result to which `?` converts every error.
+/// A result type that accepts any error through the `?` operator.
 pub type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
 /// Any error.

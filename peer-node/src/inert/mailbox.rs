@@ -1,4 +1,4 @@
-//! Mailboxes that no test can reach.
+//! Stubs of mailboxes for Windows. They never receive a message.
 
 use std::borrow::Borrow;
 use std::convert::Infallible;
@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 use std::{fmt, future, io};
 
-/// The error of a receive.
+/// The error of `recv` and `recv_within`.
 pub type Error = io::Error;
 
 /// A mailbox that stays empty.
@@ -30,7 +30,7 @@ impl<T> Mailbox<T> {
     }
 }
 
-/// The address of a test's mailbox. No value of it exists here.
+/// The address of a test's mailbox. This type cannot be constructed on Windows.
 pub struct Address<T>(Infallible, PhantomData<fn(T)>);
 
 impl<T> Address<T> {

@@ -1,4 +1,4 @@
-//! Functions for a program that can run as a node on other platforms.
+//! Stubs of the node functions for Windows. They let a server that runs as a node on other platforms compile unchanged.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -14,7 +14,7 @@ impl Node {
     pub fn started(&self) {}
 }
 
-/// The origin of a node. No value of it exists here.
+/// The origin of a node. This type cannot be constructed on Windows.
 #[derive(Clone, Debug)]
 pub struct Origin(Infallible);
 
@@ -72,7 +72,7 @@ pub fn addr(port: u16) -> SocketAddr {
     SocketAddr::new(ip(), port)
 }
 
-/// Keeps a hook that never runs, and whatever the hook owns.
+/// Leaks `hook` without running it, so the values that the hook owns are never dropped.
 pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
     std::mem::forget(hook);
 }

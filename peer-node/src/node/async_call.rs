@@ -25,7 +25,7 @@ pub(super) struct AsyncCall {
 struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
     future: Option<Future>,
-    /// Holds the outcome if the future finished while another thread polled it to find where it waits.
+    /// Holds the outcome if the future finished during the extra poll in `place`, which runs on another thread.
     outcome: Option<Outcome>,
     /// Wakes the task that runs the function.
     waker: Option<Waker>,
@@ -34,7 +34,8 @@ struct AsyncCallState {
 /// A callback that describes where a test body is currently waiting.
 type FindPlace = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// The path of the test body that this node runs as a rank, and a callback that finds where the body is waiting.
+/// Set if this node is a rank, that is, one of several nodes that run the same test body. Holds the path of the test
+/// function, and a callback that finds where the body is waiting.
 pub static RANK: OnceLock<(String, FindPlace)> = OnceLock::new();
 
 /// All async calls that are in progress.
@@ -89,7 +90,8 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<Outcome> {
     let polled = catch_unwind(AssertUnwindSafe(|| {
         let poll = future.as_mut().map_or(Poll::Pending, |future| future.as_mut().poll(cx));
         if poll.is_ready() {
-            // Dropped here, so that a panic of its destructor counts as a panic of the call.
+            // Drop the future inside `catch_unwind`, so that a panic in its destructor counts as a panic of the called
+            // function.
             *future = None;
         }
         poll

@@ -1,7 +1,7 @@
 //! Finds out where a future waits.
 //!
-//! A future that has to wait clones its waker, so that it can be woken later. Polling the future once more and
-//! capturing the stack at that clone therefore reveals the source location of the wait.
+//! A future that has to wait clones its waker, so that it can be woken later. This module polls the future once more,
+//! and captures the stack when the future clones the waker. That stack shows the source location of the wait.
 
 use std::task::{Context, Poll, Waker};
 

@@ -1,4 +1,5 @@
-//! The node's side of a barrier. The node sends its arrival to the origin, which answers with a verdict.
+//! The node's side of a barrier. The node tells the origin that it has arrived, and the origin answers whether the
+//! barrier was passed or has failed.
 
 use std::sync::Arc;
 
@@ -11,15 +12,15 @@ use crate::protocol::wire::message::ToOrigin;
 /// The pending barrier waits of this process, each with its arrival id.
 static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 
-/// Waits at the barrier `name` until all participants have arrived. A test or a program waits for all of its nodes. A
-/// node waits for its origin, and for the other nodes in its origin's scope.
+/// Waits at the barrier `name` until all participants have arrived. In an origin, this function waits for all of the
+/// origin's nodes. In a node, it waits for the origin, and for the other nodes in the origin's scope.
 ///
 /// [`Barrier`] describes the participants, the time-out and the errors. A node that is also an origin waits for its own
 /// peers with `Peer::barrier`.
 ///
 /// # Errors
-/// See [`Barrier`]; `is_noscope` on a thread of a test executable that belongs to no test; `is_bad_option` for a name
-/// that is empty, or longer than 256 bytes.
+/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the calling thread belongs to no test. The error
+/// is `is_bad_option` if `name` is empty or longer than 256 bytes.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -76,7 +77,7 @@ fn take(id: u64) -> Option<AnswerFn> {
 }
 
 pub(super) fn answered(id: u64, verdict: Verdict) {
-    // `None` if the arrival was withdrawn.
+    // `take` returns `None` if this node has already stopped waiting at the barrier.
     if let Some(answer) = take(id) {
         answer(verdict);
     }

@@ -1,4 +1,4 @@
-//! The boot of a node: from its command-line argument to its hello on the control connection.
+//! Boots a node: reads the boot specification, connects to the origin, and sends the first message (`Hello`).
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -22,26 +22,28 @@ use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
 /// How long a node tries to connect to the origin's TCP port.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// A node that has its boot specification and its descriptors, but has not sent its hello.
+/// A node that has read its boot specification and set up its file descriptors, but has not yet sent `Hello` to the
+/// origin.
 pub struct Prepared {
     pub(super) spec: BootSpec,
     pub(super) args: Vec<OsString>,
     pub(super) incoming: Incoming,
-    /// The original standard output, if it carries the frames.
+    /// The original standard output, if the control connection uses it for protocol frames.
     pub(super) frames: Option<OwnedFd>,
     pub(super) input: input::Feeder,
     /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
 }
 
-/// The prepared node of a process that also runs its own main. It is stored before main, and taken when main calls
-/// `enter`.
+/// Holds the prepared node if this process also runs its own main. The value is stored before main runs, and `enter`
+/// takes it.
 pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
 
-/// Reads the boot specification, and sets up the descriptors. `args` are the arguments after the marker.
+/// Reads the boot specification, and sets up the file descriptors. `args` are the command-line arguments that follow
+/// the argument that marks this process as a node.
 ///
-/// Runs before main, so that the program prints nothing on a descriptor that carries frames. If the process cannot
-/// become a node, it prints the reason and exits.
+/// This function runs before main, because main could otherwise print into the control connection. If the process
+/// cannot become a node, this function prints the reason and exits.
 pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
     begun();
     halt::find_keeper();
@@ -104,7 +106,7 @@ impl Prepared {
         &self.spec.name
     }
 
-    /// Connects to the origin unless the connection is standard I/O, and sends the hello.
+    /// Connects to the origin, and sends the `Hello` message. A control connection over standard I/O is already open.
     pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
         let Self { spec, args, mut incoming, frames, input, erlang } = self;
         let own_host = if spec.longnames { name::full_host() } else { name::short_host() };
@@ -152,7 +154,7 @@ impl Prepared {
             }
             erlang.translate(&out);
         } else {
-            // An Erlang origin expects no hello.
+            // Only a Rust origin gets the `Hello` message. An Erlang origin does not expect it.
             out.hold(|queue| queue.extend_from_slice(&hello));
             out.flush();
         }

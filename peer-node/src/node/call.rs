@@ -57,8 +57,8 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
     reply(node, seq, function, outcome)
 }
 
-/// Refuses a typed call from another build, where the same name could refer to a different function or to different
-/// types.
+/// Refuses a typed call if the origin runs a different build. In another build, the same name could refer to a
+/// different function or to different types.
 fn same_build(node: &NodeRuntime, function: &Function<'_>) -> Result<(), (Refusal, String)> {
     match function {
         Function::Typed(_) if node.spec.build != os::build_id() => Err((
@@ -123,12 +123,13 @@ fn start(
     Ok(CallOutcome::Later)
 }
 
-/// Returns an encoded list of where each async function is waiting. This polls user code.
+/// Returns an encoded list that says where each async function is waiting. To find out, it polls the user's futures.
 pub(super) fn places() -> Vec<u8> {
     codec::encoded(&async_runtime::started().map(|runtime| async_call::places(runtime.handle())).unwrap_or_default())
 }
 
-/// Encodes copies of the stacks of all other threads, for an origin that cannot trace this process.
+/// Copies the stacks of all other threads, and encodes them. The origin requests this if it cannot attach to this
+/// process to read the stacks itself.
 pub(super) fn stacks() -> Vec<u8> {
     os::copy_process(Deadline::after(STOPPED)).map(|copy| codec::encoded(&copy)).unwrap_or_default()
 }
@@ -144,7 +145,7 @@ fn reply(
     let (refusal, text) = match (seq, outcome) {
         (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
-            // If the queue is empty, a large frame replaces the queue's buffer, which avoids a copy.
+            // If the queue is empty, a large frame becomes the queue's new buffer. This avoids copying the frame.
             Ok(()) => {
                 return node.out.hold(|queue| match queue.is_empty() && frame.len() > queue.capacity() {
                     true => *queue = frame,
@@ -160,8 +161,8 @@ fn reply(
         },
         (Some(seq), Ok(CallOutcome::Panic(panic))) => {
             return node.out.hold(|queue| {
-                // A panic message above the frame limit cannot be sent. Send a refusal instead, so that the call still
-                // gets an answer.
+                // A panic message that exceeds the frame limit cannot be sent. Send `Refused` instead, so that the
+                // origin still gets an answer.
                 if message::append(queue, limit, &ToOrigin::Panic { seq, panic: panic.clone() }, &[]).is_err() {
                     let text = "the function panicked with a message that exceeds the limit on the size of messages \
                         (the option `frame_limit`)";
@@ -184,7 +185,8 @@ fn reply(
     node.out.hold(|queue| queue.extend_from_slice(&message::small(&ToOrigin::Refused { seq, refusal, text })))
 }
 
-/// Builds the text of a refusal. If the arguments could not be decoded, the text includes the function signatures.
+/// Builds the text that explains why the node refused a call. If the arguments could not be decoded, the text includes
+/// the function signatures.
 fn explain(refusal: Refusal, function: &Function<'_>, signature: &str, problem: String) -> String {
     match (refusal, function) {
         (Refusal::BadArg, Function::Named { signature: wanted, .. }) => {

@@ -1,4 +1,4 @@
-//! Holds a node at its start until a debugger is attached.
+//! Pauses a node at startup until a debugger is attached.
 
 use std::io::{self, Write};
 use std::thread;
@@ -16,7 +16,8 @@ pub(super) fn wait(name: &str) {
     let pid = std::process::id();
     // Writing fails only if the console is closed, and then nobody would read the message.
     let _ = writeln!(io::stderr(), "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`");
-    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper ends this process.
+    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper (the helper process
+    // that supervises this node) ends this process.
     while !processes::is_debugged() {
         // Poll, because no event signals that a debugger has attached.
         thread::park_timeout(LOOK_AGAIN);

@@ -1,8 +1,8 @@
 //! Sets up the three standard descriptors of a node. They are reserved for the console and for the test's input, so
 //! protocol frames use other descriptors.
 //!
-//! Standard error stays the pipe from the origin. Standard output becomes a copy of it, so that the origin reads both
-//! in the order in which they were written. Standard input delivers what the test feeds.
+//! Standard error remains a pipe that the origin reads. Standard output becomes a duplicate of that pipe, so the origin
+//! reads both streams in the order in which they were written. Standard input delivers the input that the test sends.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal};
@@ -13,10 +13,11 @@ use std::sync::OnceLock;
 use peer_base::os;
 use rustix::stdio;
 
-/// The lowest number of a descriptor for frames, above the standard ones.
+/// The first descriptor number after standard input, output and error.
 const FIRST_FREE: i32 = 3;
-/// The lowest number that the node prefers for its own descriptors. If a server closes all descriptors, its next files
-/// reuse the lowest numbers, and the node must not write frames into those files.
+/// The node moves its own descriptors to this number or higher, if it can. A server may close all descriptors and then
+/// open files, which get the lowest numbers. If the node used low numbers, it would then write protocol frames into
+/// those files.
 const ASIDE: i32 = 200;
 
 /// A duplicate of the console descriptor, made before main. It is also used to detect whether the server has closed the
@@ -41,7 +42,7 @@ pub(super) fn console() -> Option<BorrowedFd<'static>> {
     CONSOLE.get().map(AsFd::as_fd)
 }
 
-/// Whether the server has closed descriptors that it did not open.
+/// Whether the server has closed the node's own descriptors, for example by closing all descriptors.
 pub(super) fn are_closed() -> bool {
     console().is_some_and(|console| rustix::io::fcntl_getfd(console).is_err())
 }
@@ -93,8 +94,8 @@ pub(super) fn empty_input() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
-/// Redirects standard output and standard error to a new pipe. Returns a duplicate of the original standard output if
-/// `carries_frames` is set, and the read end of the pipe.
+/// Redirects standard output and standard error to a new pipe. Returns two descriptors. The first is a duplicate of the
+/// original standard output, or `None` unless `carries_frames` is set. The second is the read end of the pipe.
 #[cfg(feature = "erlang")]
 pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames { Some(set_aside(stdio::stdout())?) } else { None };

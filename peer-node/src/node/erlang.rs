@@ -37,10 +37,10 @@ use arguments::Arguments;
 pub(super) use call::run;
 pub use exception::raise;
 
-/// The environment variable that declares that Erlang started this process. It is needed where the parent processes do
-/// not show this, as behind `ssh` or `docker`.
+/// The environment variable that declares that an Erlang node started this process. It is needed if the Erlang node is
+/// not an ancestor of this process, for example when the process is started through `ssh` or `docker`.
 const PARENT: &str = "PEER_OTP";
-/// The program that starts the processes of an Erlang node.
+/// The helper program through which an Erlang node starts operating system processes.
 const STARTER: &str = "erl_child_setup";
 
 /// Returns the node that represents this process in its origin's cluster, or `None` if the process is in no cluster. A
@@ -56,7 +56,7 @@ pub fn own_node() -> Option<Arc<distribution::Node>> {
     tunnel::node().or_else(|| runtime::get()?.erlang.as_ref()?.cluster.get().cloned())
 }
 
-/// Offers the remote functions to the clusters that this process joins.
+/// Lets the other nodes of any cluster that this process joins call its remote functions.
 pub(crate) fn offer_functions() {
     distribution::serve(call::Served);
 }
@@ -69,7 +69,8 @@ pub(super) fn relay_console(node: &'static NodeRuntime) {
     }
 }
 
-/// Handles a message to a pid, and the reply to an I/O request. Returns false for all other messages.
+/// Handles `message` if it is addressed to an Erlang pid, or if it is the reply to an I/O request. Returns false for
+/// all other messages.
 pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]) -> bool {
     match (message, &node.erlang) {
         (ToPeer::Message { to: Target::Term(Term::Pid(to)), .. }, _) => forward(to, payload),
@@ -89,7 +90,7 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
     true
 }
 
-/// An exit handler that shows the program's output if the program exits before it has called `enter`.
+/// An exit handler. If the process exits before main has called `enter`, this handler shows the output so far.
 extern "C" fn show_unentered() {
     if let Some(erlang) = boot::PREPARED.lock().take().and_then(|prepared| prepared.erlang) {
         erlang.show_output();

@@ -35,13 +35,14 @@ pub(super) struct ErlangOrigin {
 /// The parameters with which a node will join its cluster.
 pub(super) struct Joins {
     pub(super) name: String,
-    /// Set if the control connection runs over distribution: the pid of the controlling Erlang process, and the socket
-    /// whose other end the node uses as its control connection.
+    /// Set if the control connection uses Erlang distribution as its transport. Holds the pid of the controlling Erlang
+    /// process, and one end of a socket pair. The node uses the other end as its control connection.
     pub(super) control: Option<(Pid, UnixStream)>,
 }
 
 impl ErlangOrigin {
-    /// `console` is the reading end of the node's own output.
+    /// Creates the state. `console` is the read end of the pipe that receives this node's standard output and standard
+    /// error.
     pub(super) fn new(
         framing: Framing,
         console: OwnedFd,
@@ -58,7 +59,7 @@ impl ErlangOrigin {
         out.translate(Encoder { framing: self.framing, translate: write_to_origin });
     }
 
-    /// Queues what the process has printed.
+    /// Queues requests that ask the origin to print this process's pending output.
     pub(super) fn print(&self, out: &Outgoing) {
         self.console.print(out);
     }
@@ -72,8 +73,8 @@ impl ErlangOrigin {
         Stream::translated(Decoder::new(self.framing, read_to_peer), FRAME_LIMIT)
     }
 
-    /// Joins the node's cluster, if it has one. If the control connection runs over distribution, `lost` is called when
-    /// that connection is lost.
+    /// Joins the Erlang cluster, if this node was started with a name. If the control connection uses Erlang
+    /// distribution as its transport, `lost` is called when that connection is lost.
     pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
         let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
         let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why))?;
@@ -88,20 +89,20 @@ impl ErlangOrigin {
     /// Copies the output to the original standard error, where the origin may read it.
     pub(super) fn show_output(&self) {
         let text = self.console.taken();
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and this
-        // text must not look like one.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and could
+        // mistake non-ASCII bytes for such a message.
         let text: String = text.chars().map(|char| if char.is_ascii() { char } else { '?' }).collect();
         // The write fails if standard error has no reader.
         let _ = rustix::io::write(&self.errors, text.as_bytes());
     }
 
-    /// Creates the error for `why`, and restores the original standard error, so that the origin can read the error
-    /// when it is printed.
+    /// Creates an error with the text `why`. Also restores the original standard error, so that the origin sees the
+    /// error when it is printed.
     fn failed(&self, why: &str) -> io::Error {
         // Restore the original standard error. Otherwise nothing could read the error message.
         let _ = rustix::stdio::dup2_stderr(&self.errors);
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and this
-        // text must not look like one.
+        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard error, and could
+        // mistake non-ASCII bytes for such a message.
         io::Error::other(why.replace(|char: char| !char.is_ascii(), "?"))
     }
 }

@@ -1,7 +1,8 @@
-//! The interface through which `peer-runtime` extends a process: with an origin, scopes and tests.
+//! The interface through which `peer-runtime` adds its features to a process: starting peers, scopes and tests.
 //!
-//! A server that links only `peer-node` has no extension, and gets the default methods of the trait. A link-time table
-//! connects the two crates. A cargo feature could not do that, since cargo would also enable it for the server.
+//! A server that links only `peer-node` has no extension, and gets the default methods of the trait. `peer-runtime`
+//! registers its extension in a table that the linker builds. A cargo feature would not work, because cargo would also
+//! enable the feature for the server.
 
 use std::backtrace::Backtrace;
 use std::ffi::OsString;
@@ -15,10 +16,11 @@ use crate::api::barrier::BarrierGate;
 use crate::api::mailbox::{Mailboxes, Message};
 use crate::diag::error::{Break, Error, ErrorKind};
 
-/// The prefix of the console lines that `peer` itself writes.
+/// The prefix of the console lines that this library itself writes.
 pub const NOTE: &str = "[peer] ";
 
-/// A captured stack. Calling it looks up the source locations of the user's frames, which is slow.
+/// A closure that owns a captured stack. Calling the closure looks up the source locations of the user's frames, which
+/// is slow.
 pub type CapturedStack = Box<dyn FnOnce() -> Option<String> + Send>;
 
 /// Holds the extension, if this executable links one.
@@ -27,8 +29,10 @@ pub static PEER_EXTENSIONS: [&'static dyn Extension];
 
 /// The behaviour that differs between a plain server and a process that can also start peers.
 pub trait Extension: Sync {
-    /// Runs before `main`, and before the process becomes a node. It does not return in a helper process such as the
-    /// keeper. Returns whether this executable contains tests.
+    /// Runs before `main`, and before the process becomes a node. Returns whether this executable contains tests.
+    ///
+    /// If the process was started as a helper of this library, such as the keeper that supervises a peer, this method
+    /// never returns.
     fn before_main(&self, _start: &Start, _args: &[OsString]) -> bool {
         false
     }
@@ -41,19 +45,20 @@ pub trait Extension: Sync {
         None
     }
 
-    /// Chooses where the calling thread arrives at the barrier `name`. In a node, `origin` leads to the node's origin.
+    /// Returns the gate to which the calling thread reports its arrival at the barrier `name`. In a node, `origin` is
+    /// the gate that forwards arrivals to the node's origin.
     fn barrier_gate(&self, name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
         let what = "no other participant exists: this process is not a node";
         origin.ok_or_else(|| Error::new(ErrorKind::Barrier(Break::Refused), format!("barrier `{name}`"), what))
     }
 
-    /// Sends `message` to the peer of this process whose mailboxes have the number `home`. Returns `None` if there is no
-    /// such peer.
+    /// Sends `message` to a peer that this process has started. `home` is the id that identifies the peer in mailbox
+    /// addresses. Returns `None` if there is no such peer.
     fn send_to_peer(&self, _home: u128, _message: &Message) -> Option<Result<(), Error>> {
         None
     }
 
-    /// Writes a remark of `peer` to the console.
+    /// Writes a diagnostic message from this library to the console.
     fn note(&self, text: &str) {
         let lines: String = text.lines().map(|line| format!("{NOTE}{line}\n")).collect();
         // Fails only if standard error is closed, and then there is no reader.

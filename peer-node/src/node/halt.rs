@@ -15,8 +15,10 @@ use super::runtime::{self, NodeRuntime};
 use crate::diag::panic;
 use crate::protocol::wire::message::{self, ToOrigin};
 
-/// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism. The time counts from
-/// when main reports the node as started or, if main has not blocked since then, from when main first blocks.
+/// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism.
+///
+/// The time normally starts when main reports the node as started. If main has not blocked between that report and the
+/// stop, the time starts when main first blocks.
 const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
@@ -26,7 +28,7 @@ pub(super) const PANICKED: i32 = 101;
 
 type Hook = Box<dyn FnOnce() + Send>;
 
-/// What a graceful stop does.
+/// The steps of a graceful stop: the stop hooks to run, and what to do after them.
 struct Plan {
     hooks: Vec<Hook>,
     after_hooks: AfterHooks,
@@ -35,15 +37,15 @@ struct Plan {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AfterHooks {
     Halt,
-    /// Main runs concurrently with the node. If there are no stop hooks, the process gets SIGTERM.
+    /// The process runs its own main. If there are no stop hooks, it gets SIGTERM. Otherwise it halts after the hooks.
     Terminate,
     /// Main awaits [`stopping`], and ends the process itself.
     LeaveToMain,
 }
 
 static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: AfterHooks::Halt });
-/// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown, and a snapshot
-/// of the main thread at that moment.
+/// Set when main reports the node as started. Holds the deadline by which main must set up its shutdown. Also holds a
+/// snapshot of the main thread, which is used to tell whether main has blocked since the report.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
 /// This semaphore is closed to tell main that it must end the process.
@@ -56,7 +58,7 @@ fn plan(change: impl FnOnce(&mut Plan)) {
 
 /// Records that main has reported the node as started.
 pub(super) fn main_started() {
-    // The first report counts.
+    // Ignore the result: only the first call sets the value.
     let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::MainThread::now()));
 }
 
@@ -93,7 +95,8 @@ pub fn halt(status: i32) -> ! {
     std::process::exit(status)
 }
 
-/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a keeper.
+/// Whether the kernel kills this process when its parent exits. This is the case if the parent is a keeper, the helper
+/// process that supervises a peer.
 static KEPT: OnceLock<bool> = OnceLock::new();
 
 /// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per thread.
@@ -102,9 +105,11 @@ pub(super) fn find_keeper() {
     let _ = KEPT.set(os::dies_with_parent());
 }
 
-/// Kills the other processes in this node's process group. The node leaves the group first, so that it exits with its
-/// own status. This is needed only on another machine, or under a wrapper command that stays alive. Otherwise the
-/// keeper is the parent, and ends all descendants.
+/// Kills the other processes in this node's process group. The node leaves the group first, so that it survives and can
+/// exit with its own status.
+///
+/// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is a different process only
+/// on another machine, or under a wrapper command that stays alive.
 fn end_group() {
     if KEPT.get() == Some(&true) {
         return;
@@ -120,12 +125,13 @@ fn end_group() {
     }
 }
 
-/// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run
-/// in reverse order of registration, and must finish within the time-out of that policy. Then the node halts, unless it
-/// uses [`stopping`].
+/// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run in reverse order of
+/// registration, and must finish within the time-out of `Shutdown::Graceful`. After the hooks, the node halts, unless
+/// it has called [`stopping`].
 ///
-/// A server that shuts down gracefully on SIGTERM needs no hook, because a node that runs its main and has no hook gets
-/// SIGTERM. To run an async function in a hook, use tokio's `Handle::block_on`. For a `select!`, see [`stopping`].
+/// If a node runs its own main and has no stop hook, a graceful stop sends it SIGTERM. So a server that shuts down
+/// gracefully on SIGTERM needs no hook. To run an async function in a hook, use tokio's `Handle::block_on`. To wait for
+/// the stop in a `select!`, use [`stopping`].
 ///
 /// ```
 /// use peer::prelude::*;
@@ -146,10 +152,12 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
     plan(|plan| plan.hooks.push(Box::new(hook)));
 }
 
-/// Completes when this node is stopped with `Shutdown::Graceful`, after its stop hooks.
-/// Use it in the `select!` of a server, or as the shutdown signal of a framework. After the first call of this
-/// function, main must end the process itself, in the time that the policy gives. In a process that is not a node, it
-/// never completes.
+/// Returns a future that completes when this node is stopped with `Shutdown::Graceful`, after the stop hooks have run.
+/// Use it in the `select!` of a server, or as the shutdown signal of a framework. In a process that is not a node, the
+/// future never completes.
+///
+/// Once this function has been called, a graceful stop no longer ends the process. Main must then exit within the
+/// time-out of `Shutdown::Graceful`.
 ///
 /// A main that handles SIGTERM does not need this function. A node without a main must call [`halt`] after the future
 /// completes.
@@ -167,7 +175,7 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
     plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
-        // The semaphore never has a permit, so this waits until the semaphore is closed, which signals the stop.
+        // The semaphore has no permits, so `acquire` returns only when a graceful stop closes the semaphore.
         let _ = STOPPING.acquire().await;
     }
 }
@@ -189,7 +197,7 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
         AfterHooks::LeaveToMain => STOPPING.close(),
         AfterHooks::Terminate if !has_hooks => {
             node.out.flush();
-            // A process may always signal itself.
+            // This cannot fail, because a process may always signal itself.
             let _ = rustix::process::kill_process(rustix::process::getpid(), Signal::TERM);
         }
         AfterHooks::Halt | AfterHooks::Terminate => halt(status),
@@ -203,8 +211,8 @@ fn wait_for_main() {
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
-        // The deadline starts when main first blocks. On a busy machine, main may not have run yet, and it may first
-        // block on the `PLAN` lock.
+        // If there is no deadline yet, start it once main has blocked. On a busy machine, main may not have run since
+        // it reported the start. Check in each iteration, because main may first block on the `PLAN` lock.
         deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this loop polls. The wait below also gives the code that installed
         // the handler time to finish its setup.
@@ -216,11 +224,12 @@ fn wait_for_main() {
     }
 }
 
-/// Ends this process and everything in its group at once, since the control connection is lost.
+/// Handles the loss of the control connection: ends this process and its whole process group at once.
 pub(crate) fn connection_lost() -> ! {
     if descriptors::are_closed() {
-        // The server has closed the node's descriptors. Wait before exiting: a crash may follow, and its exit status is
-        // more informative. Otherwise the origin kills this process, and reports why.
+        // The server has closed the node's descriptors. Wait before exiting, because the server may be about to crash,
+        // and the exit status of a crash is more informative. If it does not crash, the origin kills this process and
+        // reports why.
         let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
         while !deadline.left().is_zero() {
             std::thread::park_timeout(deadline.left());

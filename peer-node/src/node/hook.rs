@@ -9,7 +9,8 @@ os::before_main!(before_main);
 
 /// Runs in every process that links this crate, so it must be cheap in a process that is not a node.
 fn before_main(start: &os::Start) {
-    // Keeps this text in the executable: an origin searches for it if a process does not become a node.
+    // Keep the string `MAIN` in the executable. If a process does not become a node, the origin searches its executable
+    // for this string to see whether it links this crate.
     std::hint::black_box(MAIN);
     let args = start.args();
     os::loader::hide_variable(start);
@@ -25,7 +26,7 @@ fn before_main(start: &os::Start) {
     };
     start.hide(at);
     let prepared = boot::prepare(args[at + 1..].to_vec());
-    // The `main` of a test executable would run the tests again, in every node.
+    // Never run the `main` of a test executable in a node, because it would run the tests again.
     if args[at] == SELF || has_tests {
         start.run_later_constructors();
         serve::serve_here(prepared);

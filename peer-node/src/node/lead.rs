@@ -1,7 +1,9 @@
-//! The lead: the right to read the control connection.
+//! The leader/followers pattern for the control connection. The "lead" is the right to read the connection. The thread
+//! that holds the lead is the leader, and the threads that wait for it are followers.
 //!
-//! The leader releases the lead before it runs a call. Followers sleep, and watch the connection only
-//! while the lead is free. So a follower wakes only if a message arrives during a call, and a short call wakes no thread.
+//! The leader releases the lead before it runs a remote function. Followers sleep, and incoming data wakes them only
+//! while the lead is free. So a follower wakes only if a message arrives while a function runs, and a short function
+//! wakes no thread.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -15,8 +17,8 @@ use peer_base::util::mutex::{Condvar, Mutex};
 use super::descriptors::set_aside;
 use crate::protocol::link::blocking::Incoming;
 
-/// How long a node that cannot start more threads waits for a thread that has just replied to become free for the next
-/// call.
+/// How long the leader waits for a follower if the node cannot start another thread. A thread that has just sent a
+/// reply needs a moment to become a follower again.
 const THREAD_RETURN: Duration = Duration::from_millis(50);
 
 /// The maximum number of threads that wait for the lead. Additional threads exit.
@@ -28,7 +30,7 @@ pub(super) struct Lead {
     incoming: Mutex<Incoming>,
     wakeups: Wakeups,
     is_watched: AtomicBool,
-    /// Whether a follower is already being woken. With this flag, a burst of calls needs only one wake-up write.
+    /// Whether a follower is already being woken. This flag lets a burst of calls share one wake-up.
     is_waking: AtomicBool,
     /// How many threads wait for the lead.
     followers: Mutex<usize>,
@@ -43,8 +45,8 @@ impl Lead {
         Ok(Self { incoming: Mutex::new(incoming), wakeups, is_watched, is_waking, followers, joined })
     }
 
-    /// Registers the calling thread or a new thread as a follower, which must then call [`wait`](Self::wait). Returns
-    /// false if there are already enough followers.
+    /// Counts one more follower: either the calling thread, or a thread that it is about to start. The follower must
+    /// then call [`wait`](Self::wait). Returns false if there are already enough followers.
     pub(super) fn join(&self) -> bool {
         let mut followers = self.followers.lock();
         if *followers >= FOLLOWERS {
@@ -66,7 +68,8 @@ impl Lead {
         *self.followers.lock() > 0
     }
 
-    /// Whether there is a follower. Gives a thread that has just replied a moment to join.
+    /// Whether there is a follower. If there is none, waits briefly, because a thread that has just sent a reply may be
+    /// about to become a follower.
     pub(super) fn has_follower_soon(&self) -> bool {
         self.joined.wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| *followers == 0)
     }
@@ -94,7 +97,8 @@ impl Lead {
 
     /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
     pub(super) fn release(&self, leader: Leader<'_>) {
-        // Unlock before enabling wake-ups, because a follower that wakes and finds the lead taken goes back to sleep.
+        // Unlock before enabling wake-ups. Otherwise a follower could wake, find the lead still taken, and go back to
+        // sleep.
         drop(leader);
         self.wakeups.wake_on_input();
         self.is_watched.store(true, Ordering::Relaxed);

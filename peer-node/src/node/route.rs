@@ -11,7 +11,7 @@ use super::{extension, runtime};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::{Address, Mailbox, Mailboxes, Message, ROOT, Target, home};
 
-/// The mailboxes of each scope of this process that is still in use.
+/// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
 
 pub fn root() -> &'static Arc<Mailboxes> {
@@ -36,7 +36,8 @@ pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), String> {
     }
 }
 
-/// Sends a message to an address. If `patient` is true, the call may block. The error says why the message was dropped.
+/// Sends a message to an address. This function may block only if `patient` is true. The error says why the message was
+/// dropped.
 fn send(message: Message, patient: bool) -> Result<(), String> {
     let Target::Address { home: its_home, table, name } = &message.to else {
         return Err("dropped a message without an address".to_owned());
@@ -63,14 +64,14 @@ fn send(message: Message, patient: bool) -> Result<(), String> {
     }
 }
 
-/// Reports on the console why a message was dropped, if it was.
+/// If `sent` is an error, prints it on the console. The error says why a message was dropped.
 pub(super) fn note_if_dropped(sent: Result<(), String>) {
     if let Err(why) = sent {
         extension::get().note(&why);
     }
 }
 
-/// Opens the mailbox `name` of the current scope or, in a node, of the node.
+/// Opens the mailbox `name`. The mailbox belongs to the current scope. In a node, it belongs to the node.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -83,8 +84,8 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
     extension::get().mailboxes().as_ref().unwrap_or_else(|| root()).open(name)
 }
 
-/// Sends `message` to the mailbox `name` in the root scope of a node that runs this build. If the message is dropped,
-/// the console says so.
+/// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That node must run the same
+/// build as this process. If the message is dropped, a console note reports this.
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     let to = Target::Address { home, table: ROOT, name: name.to_owned() };
     send_encoded(Message::new(to, Encoding::Postcard, message));

@@ -53,8 +53,8 @@ impl NodeRuntime {
         self.spec.frame_limit as usize
     }
 
-    /// Sends a user's message to the origin. If `patient` is set, the call blocks while the node sends faster than the
-    /// origin reads.
+    /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure: it blocks while the
+    /// node sends faster than the origin reads.
     pub(super) fn post(&self, message: &Message, patient: bool) {
         let Message { to, type_name, encoding, payload } = message;
         let head = ToOrigin::Message { to: to.clone(), type_name, encoding: *encoding };
@@ -83,8 +83,8 @@ impl NodeRuntime {
         self.send(&ToOrigin::Note { text }, &[]);
     }
 
-    /// Sends a message that is known to be far below the frame limit. This never waits for another thread, because the
-    /// leader thread also calls it.
+    /// Sends a message that is known to be far below the frame limit. This method never waits for another thread,
+    /// because the thread that reads the control connection also calls it.
     pub(super) fn send(&self, message: &ToOrigin<'_>, payload: &[u8]) {
         self.queue(message, payload);
         self.out.flush_if_idle();

@@ -1,8 +1,11 @@
-//! Serves the control connection with a leader and followers.
+//! Serves the control connection with a pool of threads, in the leader/followers pattern.
 //!
-//! The leader thread reads the connection. Before it runs a call, it releases the [`Lead`]. Afterwards it sends the
-//! reply itself, and takes the lead back if it is still free. So a short call needs no second thread, and a long call
-//! does not block other calls. The replies to a burst of calls are sent together, at the latest by the next leader.
+//! The leader is the thread that holds the [`Lead`], the right to read the connection. When it reads a call, it
+//! releases the lead, runs the function and sends the reply. Then it takes the lead back, unless another thread has
+//! taken it. So a short call needs no second thread, and a long call does not block other calls.
+//!
+//! The replies to a burst of calls are batched. If they are still queued when the leader changes, the next leader sends
+//! them.
 
 use std::thread;
 
@@ -20,7 +23,8 @@ use crate::protocol::link::blocking::Incoming;
 use crate::protocol::wire::frame::Item;
 use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
 
-/// Serves a node without main: starts its threads, reports it as started, and never returns.
+/// Runs a node that does not run its own main. Starts the node's threads, reports the node as started, and never
+/// returns.
 pub(crate) fn serve_here(prepared: Prepared) -> ! {
     os::ignore_sigpipe();
     os::report_stack_overflow();
@@ -46,15 +50,16 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     if node.spec.is_watched
         && let Some(console) = descriptors::console()
     {
-        // If this node runs its main, this installs the crash handlers after the standard library's own handlers.
+        // The crash handlers must be installed after the standard library's handlers. If this node runs its own main,
+        // those are already installed at this point.
         os::announce_crashes(console);
     }
     erlang::relay_console(node);
     let lead = Lead::new(incoming)
         .unwrap_or_else(|error| boot::fail(&format!("cannot watch the control connection: {error}; see `ulimit -n`")));
     let lead = Box::leak(Box::new(lead));
-    // Start two threads now, one to read and one to run calls. A started node then works even if it cannot start more
-    // threads later.
+    // Start two threads now, one to read and one to run calls. The node then works even if it cannot start more threads
+    // later.
     if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
         boot::fail(&format!("cannot start a thread for calls: {error}; see `ulimit -u`"));
     }
@@ -63,7 +68,8 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
 
 /// Starts a thread that takes the lead when it is free.
 fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
-    // Count the follower before its thread starts, so that no other thread also starts one.
+    // Count the follower before starting its thread. Otherwise another thread could see no follower, and start a second
+    // one.
     if !lead.join() {
         return Ok(());
     }
@@ -79,7 +85,8 @@ fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
 fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
-    // With heartbeats, some thread must always be reading, because only a reader notices that they have stopped.
+    // If the origin sends heartbeats, some thread must always be reading. Only a reading thread notices when the
+    // heartbeats stop.
     let must_read = matches!(node.spec.connect, Connect::Tcp { heartbeat: true, .. });
     let mut incoming = lead.wait();
     loop {
@@ -101,12 +108,13 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             && let Err(error) = follower(node, lead)
             && !lead.has_follower_soon()
         {
-            // Refuse the call, because the leader must keep reading. No other thread would notice a halt request or a
-            // closed connection.
+            // There is no follower, so refuse the call and keep reading. If this thread ran the call, no thread would
+            // notice a halt request or a closed connection.
             call::refuse(node, seq, &format!("the node cannot start a thread for the call: {error}"));
             continue;
         }
-        // Wake a follower at once if there is buffered input or queued output, which must not wait for this call.
+        // Wake a follower at once if some thread must keep reading, or if there is buffered input or queued output.
+        // That work must not wait until the called function returns.
         if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
             lead.pass(incoming);
         } else {
@@ -147,8 +155,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             route::note_if_dropped(route::deliver(route::root(), message));
         }
-        // Ignore the halt if a crash is pending. The crash ends the node, once this thread has read the origin's answer
-        // to the crash notice.
+        // Ignore the halt request if the node has crashed and is waiting for the origin to acknowledge the crash. The
+        // crash ends the node as soon as this thread reads the acknowledgement.
         ToPeer::Halt if os::has_unseen_crash() => {}
         ToPeer::Halt => halt::halt(0),
         ToPeer::Shutdown => {
@@ -178,7 +186,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
         ToPeer::Seen => os::crash_is_seen(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
-        // A second boot specification and an unrequested reply have no effect. `serve` runs calls.
+        // Ignore a second boot specification, and an I/O reply that was not requested. Calls and casts never get here,
+        // because `serve` handles them.
         ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Cast { .. } => {}
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the control connection to a Rust origin over Erlang distribution.
+//! Connects a node to a Rust origin by tunnelling the control connection through Erlang distribution.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -20,8 +20,8 @@ struct Joined {
     node: Arc<distribution::Node>,
     /// The sending end of the control connection.
     output: OwnedFd,
-    /// The id of the process that connected. It is checked at exit, because a forked child must not close the
-    /// connection.
+    /// The operating system's id of the process that connected. The exit handler checks it, because a forked child must
+    /// not close the connection.
     os_pid: u32,
 }
 
@@ -34,7 +34,8 @@ pub(super) fn node() -> Option<Arc<distribution::Node>> {
     JOINED.get().map(|joined| Arc::clone(&joined.node))
 }
 
-/// Joins the cluster of the process `origin`. Returns the reading and the writing end of the control connection.
+/// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and the write end of the
+/// control connection.
 pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
     let options = distribution::node().name(name).cookie(cookie).epmd_port(epmd_port);
     let Ok(Term::Pid(origin)) = Term::decode(origin) else { return Err(io::Error::other("the origin sent no pid")) };
@@ -48,7 +49,8 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
         let _ = tunnel::receive(&received, &mut process).await;
         if std::mem::take(&mut *IS_CLOSING.lock()) {
             CLOSED.notify_one();
-            // Keep the socket open, so that the process exits with its own status.
+            // Keep the socket open. If it closed, the node would treat the connection as lost, and exit with the wrong
+            // status.
             std::future::pending().await
         }
     });
@@ -61,14 +63,14 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
     Ok((input, output))
 }
 
-/// Waits until the origin has received all frames that the node has written. The origin confirms this by ending its
-/// Erlang process for the connection.
+/// An exit handler that waits until the origin has received all frames from this node. The origin confirms receipt by
+/// ending the Erlang process at its end of the tunnel.
 extern "C" fn finish() {
     let Some(joined) = JOINED.get().filter(|joined| joined.os_pid == std::process::id()) else { return };
     let deadline = Deadline::after(LAST_WORDS);
     if let Some(node) = runtime::get() {
-        // Flush and close the output now. A write after the shutdown would fail, and end the process with a different
-        // status.
+        // Flush the output now, and drop all later messages. A write after the socket shutdown below would fail, and
+        // the process would then exit with the wrong status.
         node.out.finish(&[], deadline);
     }
     *IS_CLOSING.lock() = true;

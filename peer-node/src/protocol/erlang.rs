@@ -1,4 +1,5 @@
-//! Control connections in Erlang's formats: the frames of OTP's `peer`, and tunnels through distribution.
+//! Control connections that use Erlang's formats: the protocol of OTP's `peer` module, and tunnels through Erlang
+//! distribution.
 
 pub mod packets;
 pub mod tunnel;

@@ -84,7 +84,7 @@ impl<T> From<Address<T>> for Recipient {
 #[serde(bound = "")]
 pub struct Address<T> {
     pub(super) home: u128,
-    /// The build id of the process that has the mailbox.
+    /// The build id of the process that owns the mailbox.
     pub(super) build: u128,
     pub(super) table: u64,
     pub(super) name: String,

@@ -1,4 +1,4 @@
-//! Erlang pids as recipients, and pids that stand for mailboxes.
+//! Lets an Erlang pid be the recipient of a message, and gives mailboxes pids that Erlang code can send to.
 
 use peer_base::util::mutex::Mutex;
 
@@ -9,7 +9,8 @@ use crate::term::{Atom, Pid, Term};
 static PIDS: Mutex<Vec<Target>> = Mutex::new(Vec::new());
 
 impl Target {
-    /// Converts a term from an Erlang node to a recipient. A pid that stands for a mailbox becomes that mailbox.
+    /// Converts a term from an Erlang node to a recipient. If the term is a pid that was assigned to a mailbox, the
+    /// recipient is that mailbox.
     pub fn of(term: Term) -> Self {
         match &term {
             Term::Pid(pid) if pid.creation == 0 => {
@@ -21,8 +22,8 @@ impl Target {
 }
 
 impl<T> Address<T> {
-    /// Returns a pid for this mailbox, so that Erlang code can send to it. An Erlang node that is not distributed must
-    /// send through its group leader: `group_leader() ! {message, Pid, Message}`.
+    /// Returns a pid for this mailbox, so that Erlang code can send to it. If the Erlang node was started without
+    /// distribution, it must send through its group leader: `group_leader() ! {message, Pid, Message}`.
     ///
     /// Needs the feature `erlang`.
     ///

@@ -1,4 +1,4 @@
-//! The frames of a panic as text.
+//! Formats the stack frames of a panic as text.
 
 use std::backtrace::Backtrace;
 use std::ffi::OsString;
@@ -22,7 +22,8 @@ impl Frames {
         text(&self.0.to_string(), false)
     }
 
-    /// Whether the panic was caught by the user's code, not by a library that runs threads, tasks or requests.
+    /// Whether the user's code caught the panic. Returns false if a library that runs threads, tasks or requests caught
+    /// it.
     pub(super) fn is_caught(&self) -> bool {
         is_caught(&parse(&self.0.to_string(), ""))
     }

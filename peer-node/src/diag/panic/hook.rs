@@ -1,4 +1,4 @@
-//! The panic hook: records every panic of this process, and prints it if nothing else does.
+//! The panic hook. It records every panic of this process, and prints the panic if nothing else prints it.
 
 use std::collections::VecDeque;
 use std::io::Write;
@@ -79,7 +79,7 @@ pub fn backtrace(number: u64) -> String {
     frames.map(|frames| frames.own()).unwrap_or_default()
 }
 
-/// Whether the program itself caught the most recent panic at `location`, and continued to run.
+/// Whether the user's code caught the most recent panic at `location`, and continued to run.
 pub fn is_caught(location: &str) -> bool {
     let frames = RECORDS.lock().iter().rfind(|record| record.location == location).map(|record| record.frames.clone());
     frames.is_some_and(|frames| frames.is_caught())
@@ -90,19 +90,21 @@ pub fn is_caught(location: &str) -> bool {
 pub enum PanicOutput {
     /// On standard error, with the frames that `RUST_BACKTRACE` requests.
     Print,
-    /// Passes the panic to this function. If the function keeps the panic and returns true, nothing is printed.
-    /// Otherwise the default hook prints the panic.
+    /// Passes the panic to this function. If the function returns true, it has stored the panic, and nothing is
+    /// printed. Otherwise the default hook prints the panic.
     Capture(fn(&Record) -> bool),
 }
 
-/// Records every panic of this process from now on. The first call sets the output.
+/// Records every panic of this process from now on. Only the `output` of the first call takes effect.
 pub fn record_panics(output: PanicOutput) {
     static RECORDING: Once = Once::new();
     RECORDING.call_once(|| RecordingHook::install(output));
 }
 
-/// The panic hook that records panics, and wraps the previous hook. If the program sets another hook, this hook is
-/// dropped, and its `Drop` installs it again around the new hook.
+/// The panic hook that records panics. It wraps the previous hook.
+///
+/// If the user's code sets another hook, this value is dropped. Its `Drop` then installs a new `RecordingHook` that
+/// wraps the user's hook.
 struct RecordingHook {
     output: PanicOutput,
     previous: Box<dyn Fn(&PanicHookInfo<'_>) + Send + Sync>,
@@ -113,14 +115,16 @@ struct RecordingHook {
 impl RecordingHook {
     fn install(output: PanicOutput) {
         let previous = take_hook();
-        // The first `take_hook` has restored the default hook, and the second one returns it.
+        // The `take_hook` above has restored the default hook, so a second `take_hook` returns the default hook for
+        // comparison.
         let is_default = std::ptr::eq(&raw const *previous, &raw const *take_hook());
         let hook = Self { output, previous, is_default };
         set_hook(Box::new(move |info| hook.panicked(info)));
     }
 
     fn panicked(&self, info: &PanicHookInfo<'_>) {
-        // Notify the failure observer first: capturing the backtrace may block, and nothing has unwound yet.
+        // Notify the failure observer first, while the state is still as it was at the panic. Capturing the backtrace
+        // may block.
         failure::met();
         let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, SystemTime::now());
         let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
@@ -128,8 +132,8 @@ impl RecordingHook {
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
         let has_backtrace = is_printed && frames::asked().is_some();
         if has_backtrace {
-            // Count the pending backtrace before printing the first line. Whoever reads that line may end this process,
-            // and the exit must then wait for the backtrace.
+            // Increment `PRINTING` before printing the panic message. Another process may react to the message by
+            // making this process exit, and the exit must wait for the backtrace.
             *PRINTING.lock() += 1;
         }
         if is_printed {
@@ -139,7 +143,7 @@ impl RecordingHook {
         }
         let frames = Frames::capture();
         let record = Record { number, at, thread: thread::current().id(), message, location, frames, is_caught: false };
-        // The process aborts right after this hook, so no report can contain the panic.
+        // In these cases the process aborts right after this hook, so no failure report can show the panic.
         let aborts = cfg!(panic = "abort") || ABORTING.contains(&&*record.message);
         let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
         if aborts && !is_printed {
@@ -174,12 +178,11 @@ fn remember(record: Record) {
     records.push_back(record);
 }
 
-/// Prints the earlier uncaught panics of a thread that is about to abort the process, because no report will contain
-/// them.
+/// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure report will show them.
 fn print_panics_before(last: &Record) {
     let of_thread = |panic: &&Record| panic.thread == last.thread && !panic.is_caught;
     let text = |panic: &Record| format!("panicked at {}:\n{}\n", panic.location, panic.message);
-    // Release the records before printing: another thread may hold the standard error lock while it waits for them.
+    // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it waits for `RECORDS`.
     let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
     print(&text);
 }

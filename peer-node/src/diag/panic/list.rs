@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use peer_base::util::truncate;
 
-/// A reserved panic number. A backtrace request for this number returns the list of all panics. An older node returns
-/// an empty reply.
+/// A reserved panic number. A backtrace request for this number returns the list of all panics. A node with an older
+/// version of this library returns an empty reply.
 pub const LIST: u64 = 0;
 
 /// The maximum length of a message in the list, in bytes.
@@ -35,8 +35,8 @@ impl<'a> Listed<'a> {
         let mut fields = line.splitn(5, '\t');
         let mut number = || fields.next()?.parse::<u64>().ok();
         let (number, at, written) = (number()?, Duration::from_micros(number()?), Duration::from_micros(number()?));
-        // The clock of another host may differ from ours, so clamp the line's timestamp to the period between the
-        // request and now.
+        // `written` comes from the node's clock, which may differ from the local clock. So clamp it to the period
+        // between the request and now.
         let since = UNIX_EPOCH.checked_add(written)?.max(asked).elapsed().unwrap_or_default();
         Some(Self {
             number,

@@ -14,7 +14,8 @@ use super::payload::{message, quietly};
 /// The line before the backtrace in the text of a remote panic.
 pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
 
-/// A panic in a remote function: its message, location and backtrace. OTP raises it again in the caller.
+/// A panic in a remote function: its message, location and backtrace. In OTP, a remote exception is instead raised
+/// again in the caller.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -58,9 +59,9 @@ impl RemotePanic {
 
     /// The remote backtrace as text, without the frames of this crate.
     ///
-    /// The first call fetches the backtrace from the node, which may take a second. `Peer::stop`
-    /// and the end of the scope fetch the backtrace before they stop the node. The text is empty if the node goes down
-    /// in any other way before the first call.
+    /// The first call of this method fetches the backtrace from the node, which may take a second. If `Peer::stop` or
+    /// the end of the scope stops the node earlier, the backtrace is fetched before the stop. If the node goes down in
+    /// any other way before the backtrace is fetched, the text is empty.
     pub fn backtrace(&self) -> &str {
         self.backtrace.as_deref().map_or("", |text| text.as_str())
     }
@@ -71,8 +72,7 @@ impl RemotePanic {
         Self { message, location, number: None, backtrace: Some(Arc::new(LazyLock::new(Box::new(|| backtrace)))) }
     }
 
-    /// Arranges for the first read of the backtrace to call `fetch`, which receives the panic's record number in the
-    /// node.
+    /// Makes the backtrace lazy: the first read calls `fetch` with the number of the panic's record in the node.
     #[doc(hidden)]
     pub fn fetch_with(&mut self, fetch: impl FnOnce(u64) -> String + Send + 'static) -> Option<Weak<RemoteBacktrace>> {
         let number = self.number?;

@@ -16,15 +16,17 @@ pub(super) struct Arguments {
     /// The flags of `erl`.
     pub(super) flags: Vec<Flag>,
     pub(super) connect: Connect,
-    /// The pid of the origin's process, if the control connection runs over distribution.
+    /// The pid of the controlling Erlang process in the origin. Set only if the control connection uses Erlang
+    /// distribution as its transport.
     pub(super) control: Option<Pid>,
-    /// The arguments of the program itself.
+    /// The arguments that are meant for this executable, not for `erl`.
     pub(super) args: Vec<OsString>,
     /// The positions of the arguments that are meant for `erl`. They are hidden from main.
     pub(super) consumed: Vec<usize>,
 }
 
-/// The flags of `erl` that have a fixed number of values. The program receives unknown flags.
+/// The known flags of `erl` that take a fixed number of values, each with that number. Unknown flags are passed on to
+/// main.
 const FIXED: [(&str, usize); 18] = [
     ("-detached", 0),
     ("-hidden", 0),

@@ -124,7 +124,8 @@ pub(super) fn built_in(
             }
         }
         ("sys", "get_state", _) => atom("ok"),
-        // As for any Erlang node, the origin does the formatting: the I/O request names the formatting function.
+        // Send the format string and the values in the I/O request, as an Erlang node does. The origin then formats the
+        // text.
         ("io", "format" | "fwrite", [format]) => return Some(Ok(print(node, format.clone(), Term::List(Vec::new())))),
         ("io", "format" | "fwrite", [format, Term::List(values)] | [_, format, Term::List(values)]) => {
             return Some(Ok(print(node, format.clone(), Term::List(values.clone()))));
@@ -161,8 +162,8 @@ fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
     Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
 }
 
-/// Ends the node, either at once or after its stop hooks. The hooks run on another thread, so that the caller still
-/// gets its reply.
+/// Ends the node, either at once or after running its stop hooks. The hooks run on another thread, so that this thread
+/// can still send the reply to the Erlang caller.
 fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
     if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
         halt::halt(status);

@@ -63,7 +63,8 @@ impl Functions for Served {
     fn run(&self, invocation: Invocation, done: Done) {
         // If the runtime cannot start, return without a reply. The caller then sees the call as killed.
         let Ok(runtime) = async_runtime::get() else { return };
-        // Install the hook that records the source locations of panics. In a node or a test, it is already installed.
+        // Install the hook that records the source locations of panics. This does nothing in a node or a test process,
+        // which already has the hook.
         panic::record_panics(PanicOutput::Print);
         let run = move || {
             let _entered = runtime.enter();
@@ -185,7 +186,8 @@ pub(super) fn call(
     }
 }
 
-/// Ends `future` when it raises an exception, and stores the exception in `raised`. Panics pass through.
+/// Wraps `future`. If the future raises an Erlang exception, the wrapper stores the exception in `raised` and
+/// completes. Ordinary panics propagate.
 fn until_raise(mut future: async_call::Future, raised: Arc<Mutex<Option<Raise>>>) -> async_call::Future {
     Box::pin(std::future::poll_fn(move |cx| {
         catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx))).unwrap_or_else(|payload| {

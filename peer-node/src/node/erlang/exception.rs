@@ -31,7 +31,8 @@ pub(super) struct Raise {
 /// ```
 pub fn raise(class: Class, reason: &impl Serialize) -> ! {
     let reason = Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
-    // `resume_unwind` skips the panic hook, because the caller handles this exception.
+    // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the Erlang caller handles
+    // the exception.
     std::panic::resume_unwind(Box::new(Raise { class, reason }))
 }
 

@@ -1,4 +1,5 @@
-//! Joins the peer of an Erlang origin to a cluster. The control connection can also run over distribution.
+//! Makes this node join the cluster of its Erlang origin. This module can also relay the control connection through
+//! Erlang distribution.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -22,7 +23,8 @@ pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distr
 /// Relays the control connection between this node and the Erlang process `origin`. Calls `lost` when either side ends.
 pub(in crate::node) fn carry(node: Arc<distribution::Node>, origin: Pid, socket: UnixStream, lost: fn() -> !) {
     io_thread::spawn(async move {
-        // However the relay ends, the origin is unreachable, so this node is no longer needed.
+        // Ignore the result. Once the relay has ended, with or without an error, the origin is unreachable and this
+        // node must exit.
         let _ = relay(&node, &origin, socket).await;
         lost()
     });

@@ -21,16 +21,17 @@ use crate::protocol::wire::message::{self, ToOrigin};
 use crate::term::reader::Reader;
 use crate::term::{Atom, Term, writer};
 
-/// The variable with the path of the crash dump, which Common Test adds to the log of the test.
+/// The environment variable that holds the path of the crash dump. Common Test adds that file to the log of the test.
 pub(in crate::node) const DUMP: &str = "ERL_CRASH_DUMP";
 
 /// The maximum number of output bytes that are read for one print request.
 const CHUNK: usize = 16 << 10;
-/// The capacity of a pipe. One drain reads no more than this, because the program may keep writing forever.
+/// The capacity of a pipe, in bytes. One call of `print` or `taken` reads at most this much, because the process may
+/// never stop writing.
 const PIPE: usize = 64 << 10;
 
 pub(in crate::node) struct Console {
-    /// The reading end of the pipe that is standard output and standard error.
+    /// The read end of the pipe that receives standard output and standard error.
     output: Mutex<Output>,
     next: AtomicU64,
     /// The callers that wait for the answer to an I/O request, by request number.
@@ -55,11 +56,11 @@ impl Console {
         Ok(Self { output, next: AtomicU64::new(1), waiting: Mutex::default() })
     }
 
-    /// Prints all output until the process ends, on a thread of its own.
+    /// Starts a thread that sends all output to the origin for printing, until the process ends.
     pub(in crate::node) fn relay(&'static self, out: &'static Outgoing) {
         if std::env::var_os(DUMP).is_some() {
-            // Install the crash handlers only now, after the standard library's. The standard library does not replace
-            // existing handlers.
+            // Install the crash handlers only now, after the standard library has installed its own handlers. It would
+            // not install them if other handlers already existed.
             os::catch_crashes();
         }
         let relay = move || {
@@ -73,8 +74,8 @@ impl Console {
                 }
                 let printed = self.print(out);
                 out.flush();
-                // Wait for the answer before sending more, so that the node cannot print faster than the origin. If the
-                // origin does not answer in time, continue anyway.
+                // Wait for the origin's answer before sending more, so that the node cannot send output faster than the
+                // origin prints it. If the origin does not answer in time, continue anyway.
                 if let Some(printed) = printed {
                     let _ = threads::block_on(io_thread::within(Deadline::after(CALL), printed));
                 }

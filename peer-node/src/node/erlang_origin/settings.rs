@@ -43,8 +43,8 @@ impl Settings {
         self.all(name).next().is_some()
     }
 
-    /// The value of a flag or a kernel parameter. If it occurs several times, the first value wins, as it does while
-    /// `erl` boots. The exception is a parameter with a default (`net_ticktime`), where the last value wins.
+    /// Returns the value of a flag or a kernel parameter. If it occurs several times, the first value wins, as in
+    /// `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its last value wins.
     fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
         let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
         let parameters = parameters.filter(|[key, _]| key == name).map(|[_, value]| value);
@@ -53,7 +53,8 @@ impl Settings {
         value.map(|value| value.parse().map_err(|_| format!("`{name} {value}` has an invalid value"))).transpose()
     }
 
-    /// The full name of the node, if it starts distributed. `origin` is the name of its origin, if that is known.
+    /// Returns the full name of the node, or `None` if the node starts without distribution. `origin` is the name of
+    /// the origin, if it is known.
     pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, String> {
         let flag = self.given.iter().chain(&self.flags).find(|flag| matches!(&*flag.name, "-sname" | "-name"));
         match flag {
@@ -142,7 +143,8 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
     };
     let second_word =
         |path, word: &str| lines(path).into_iter().find(|line| line.iter().any(|its| its == word))?.get(1).cloned();
-    // An origin on this machine may have found the domain in DNS.
+    // If the origin runs on this machine, prefer the host part of its name. The origin may have found the domain
+    // through DNS.
     let of_origin = origin.and_then(|node| node.split_once('@')).map(|(_, host)| host.to_owned());
     let candidates = [
         of_origin.filter(|host| host.starts_with(&format!("{short}."))),

@@ -1,4 +1,4 @@
-//! Without the feature `erlang`, a node refuses distribution as its control connection.
+//! Without the feature `erlang`, a node cannot use Erlang distribution for its control connection.
 
 use std::io;
 use std::os::fd::OwnedFd;

@@ -1,5 +1,5 @@
 //! Sends and receives length-prefixed terms over an in-process socket. The socket is the local end of a control
-//! connection that runs over Erlang distribution.
+//! connection that uses Erlang distribution as its transport.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,8 +16,8 @@ pub struct Packets {
 }
 
 impl Packets {
-    /// Creates a socket pair. The first socket is for a node or a control process, and the second is for
-    /// `Packets::new`.
+    /// Creates a socket pair. The node or the origin uses the first socket as its control connection. Pass the second
+    /// socket to `Packets::new`.
     pub fn pair() -> io::Result<(OwnedFd, Blocking)> {
         let (other, own) = Blocking::pair()?;
         own.set_nonblocking(true)?;

@@ -1,7 +1,7 @@
-//! The dialect of OTP's `peer` module, so that an Erlang node can be the other end of a control connection.
+//! The wire protocol of OTP's `peer` module. It lets an Erlang node be the other end of a control connection.
 //!
-//! The dialect is translated where bytes enter and leave this process, so all other code handles only this crate's
-//! messages. Messages that have no Erlang equivalent are dropped.
+//! Messages are translated to and from that protocol where they leave and enter this process. So all other code handles
+//! only this crate's messages. Messages that have no Erlang equivalent are dropped.
 
 use peer_base::util::buffers;
 
@@ -219,8 +219,8 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Appends a substitute message for a term from a peer that exceeds the frame limit, so that only the affected
-/// operation fails.
+/// Handles a term from a peer that exceeds the frame limit. Appends a small substitute message to `out`, so that only
+/// the affected operation fails.
 pub fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = begun(head)?;
     let (items, name) = (reader.tuple()?, reader.atom()?);

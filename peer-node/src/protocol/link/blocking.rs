@@ -41,8 +41,8 @@ impl Incoming {
         }
     }
 
-    /// Sends a TCP acknowledgement at once if the other end delays its next message until it gets one. Only messages
-    /// without a reply need this, because a reply carries the acknowledgement of its call.
+    /// Sends a TCP acknowledgement at once if the origin delays its next message until the previous message is
+    /// acknowledged. This is needed only for messages that get no reply, because a reply carries the acknowledgement.
     pub(crate) fn acknowledge(&self) {
         if self.stream.is_delayed() {
             os::acknowledge(&self.fd);
@@ -74,7 +74,8 @@ pub struct Outgoing {
     idle: Condvar,
     /// Called when the connection is lost.
     lost: fn() -> !,
-    /// The encoder for outgoing frames. Set only if the origin speaks another dialect.
+    /// The encoder for outgoing frames. Set only if the origin uses another protocol, such as that of OTP's `peer`
+    /// module.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
@@ -113,8 +114,8 @@ impl Outgoing {
         self.state.lock().queue.is_empty()
     }
 
-    /// Sends the queue, or leaves it to the thread that is sending. Waits while the queue is too long: this slows down
-    /// a thread that sends faster than the origin reads.
+    /// Sends the queued bytes, unless another thread is already sending and will send them. Blocks while the queue is
+    /// too long, which slows down a thread that sends faster than the origin reads.
     pub fn flush(&self) {
         let mut state = self.state.lock();
         while state.sending && state.queue.len() > HELD {
@@ -129,8 +130,8 @@ impl Outgoing {
         self.send_all(self.state.lock());
     }
 
-    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe for the thread that must read next: it does not block on a
-    /// half-duplex connection.
+    /// Like [`flush_if_idle`](Self::flush_if_idle), but safe to call on the thread that must read next. If the origin
+    /// cannot read while it writes (a half-duplex connection), this method does not block.
     pub(crate) fn flush_before_read(&'static self) {
         if let Some(encoder) = self.dialect.get().filter(|encoder| encoder.is_half_duplex()) {
             return self.flush_without_blocking(&**encoder);
@@ -174,14 +175,15 @@ impl Outgoing {
             state.finished = true;
         }
         drop(state);
-        // A write may block for ever, so another thread does it. If no thread can be started, this one has to write.
+        // A write may block for ever, so write on a new thread. If no thread can be started, write on the calling
+        // thread.
         if threads::spawn("peer-last", || self.drain()).is_err() {
             self.drain();
         }
         let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
         self.idle.wait_while_for(self.state.lock(), deadline.left(), is_busy);
-        // Wait until the kernel has sent everything: exiting with unread input resets a TCP connection, which discards
-        // unsent data.
+        // Wait until the kernel has sent everything. If a process exits with unread input, the kernel resets the TCP
+        // connection and discards unsent data.
         if os::be_writable_when_sent(&self.fd) {
             let left = Timespec::try_from(deadline.left()).ok();
             let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref()); // The node ends in any case.
@@ -263,8 +265,8 @@ impl Outgoing {
     }
 }
 
-/// Connects to the first address that answers before `deadline`. If the connection later carries no data for the
-/// duration `silence`, it counts as closed.
+/// Connects to the first address that answers before `deadline`. If `silence` is set, the connection counts as closed
+/// once a read or a write has been blocked for that long.
 pub fn connect(
     addresses: &[SocketAddr],
     deadline: Deadline,
@@ -272,7 +274,7 @@ pub fn connect(
 ) -> io::Result<(OwnedFd, OwnedFd)> {
     let mut failed = io::Error::other("the origin sent no address");
     for (index, address) in addresses.iter().enumerate() {
-        // Split the remaining time, so that a dead address cannot use it all.
+        // Divide the remaining time among the remaining addresses, so that an unreachable address cannot use all of it.
         let others = u32::try_from(addresses.len() - index).unwrap_or(1);
         match TcpStream::connect_timeout(address, deadline.left() / others) {
             Ok(stream) => {

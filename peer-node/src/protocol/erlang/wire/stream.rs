@@ -12,9 +12,9 @@ use crate::term::tag;
 pub enum Framing {
     /// Each term has a four-byte length prefix. Used over TCP.
     Length,
-    /// Used over standard input and output, where the stream also carries text. Each byte of a term, of its length and
-    /// of its checksum is sent as two bytes, `11hhhh11` and `11llll11`, that hold its high and low nibble. Ordinary
-    /// text never contains a run of such bytes.
+    /// Used over standard input and output, where the stream also carries text. A term is sent with its length and its
+    /// checksum. Each of their bytes becomes two bytes, `11hhhh11` and `11llll11`, which hold the high and the low
+    /// nibble. Ordinary text never contains a run of such bytes.
     Characters,
 }
 
@@ -38,8 +38,8 @@ impl Framing {
     }
 }
 
-/// Whether a byte can be part of an encoded term. UTF-8 text also contains such bytes, but there a continuation byte
-/// always follows.
+/// Whether `byte` can be part of an encoded term. UTF-8 text also contains such bytes, but in text they are always
+/// followed by a continuation byte.
 fn is_special(byte: u8) -> bool {
     byte & 0xc3 == 0xc3
 }
@@ -80,10 +80,11 @@ const START: usize = AROUND + 2;
 const VERSION: [u8; 2] = [tag::VERSION >> 4, tag::VERSION & 15];
 /// The nibbles of the tuple tag, which follows the version byte in every message.
 const TUPLE: [u8; 2] = [tag::SMALL_TUPLE >> 4, tag::SMALL_TUPLE & 15];
-/// How many bytes from the start of a term are enough to identify its message. This is less than any frame limit.
+/// The number of bytes at the start of a term that are enough to tell which message it is. This is less than any frame
+/// limit.
 const HEAD: usize = 1024;
-/// How many false term starts are tried before all buffered nibbles count as text. Each try takes time proportional to
-/// the claimed length.
+/// Text can look like the start of a term. After this many such false starts, the decoder treats all buffered nibbles
+/// as text. The limit is needed because each check takes time proportional to the term length in the false header.
 const TRIES: usize = 16;
 
 impl Decode for Decoder {
@@ -161,8 +162,8 @@ impl Decoder {
             let next = bytes.get(at + 1);
             if !is_special(byte) || next.is_some_and(|next| (0x80..0xc0).contains(next)) {
                 if (1..START).contains(&(self.halves.len() - self.start)) {
-                    // Text interrupts before a complete term header, so the buffered nibbles were text too, for example
-                    // Latin-1.
+                    // Text has arrived before the term header was complete. So the buffered nibbles were not a term,
+                    // but text such as Latin-1.
                     self.item.clear();
                     self.drop_halves(usize::MAX);
                     return (at, Some(Item::Console(&self.item)));
