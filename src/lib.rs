@@ -1,9 +1,9 @@
 //! Tests Rust systems as real processes, and injects faults into those processes, their network and their disks.
 //!
-//! `peer` starts real processes as *nodes* of a Rust test and calls Rust functions inside them. When the test ends, its
-//! nodes end, and so do all processes that they started. When the test fails, the report says which node failed first,
-//! where and why. The API follows OTP's [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module and Common
-//! Test's `?CT_PEER`.
+//! This library starts real processes as *nodes* of a Rust test, and calls Rust functions inside them. When the test
+//! ends, its nodes end, and so do all processes that they started. When the test fails, the report says which node
+//! failed first, where and why. The API follows OTP's [`peer`](https://www.erlang.org/doc/apps/stdlib/peer.html) module
+//! and Common Test's `?CT_PEER`.
 //!
 //! ```no_run
 //! use peer::prelude::*;
@@ -26,20 +26,19 @@
 #![doc = include_str!("../docs/src/glossary.md")]
 //!
 //! # Calls
-//! A node is the executable of its origin, started again. It needs no setup, since it serves calls before any `main`
-//! runs. [`Peer::call`] checks the types of a call, and needs a node of the same build.
+//! By default, a node is a new process that runs the same executable as its origin. It needs no setup code, because it
+//! starts serving calls before `main` would run. [`Peer::call`] is type-checked, and needs a node of the same build.
 //!
 //! The option [`exec`](StartOptions::exec) starts another executable as a node. That executable depends on the
 //! crate `peer-node`, and its `main` begins with `peer_node::enter()`. [`Peer::apply`] calls its functions by name.
 //!
 //! # Other programs
-//! The option [`program`](StartOptions::program) starts any other program as a peer. Such a peer has no remote functions.
-//! Like a node, it
-//! is linked to its scope and has a name, a console, a state and an exit status. [`Ready`] sets when it counts as
-//! started.
+//! The option [`program`](StartOptions::program) starts any other program as a peer. Such a peer has no remote
+//! functions. Like a node, it is linked to its scope and has a name, a console, a state and an exit status. A [`Ready`]
+//! condition defines when the peer has finished starting.
 //!
 //! # Output, input and signals
-//! These work for nodes and for other programs:
+//! These operations work for nodes and for other programs:
 //!
 //! | to | call |
 //! |---|---|
@@ -65,13 +64,13 @@
 //! port that no other test, node or run on this machine gets.
 //!
 //! # Barriers
-//! At a [`barrier`](fn@barrier), the nodes of a test and the test itself wait until all of them have arrived. It fails
-//! at once when a participant goes down. After a time-out, the error names the missing participants and shows what they
-//! are doing.
+//! A [`barrier`](fn@barrier) makes the nodes of a test and the test itself wait until all of them have arrived. The
+//! wait fails at once if a participant goes down. After a time-out, the error names the missing participants and shows
+//! what they are doing.
 //!
 //! # Tests that run in all nodes
-//! The body of a [`#[peer_test(nodes = 3, everywhere)]`](peer_test) runs in each node at the same time. It takes the
-//! [`Rank`] of its node.
+//! The body of a [`#[peer_test(nodes = 3, everywhere)]`](peer_test) runs in each node at the same time. The test
+//! function receives a [`Rank`], which identifies the node that it runs in.
 //!
 //! # Features
 //! The documentation of an item names the feature that it needs.
@@ -179,8 +178,9 @@ pub mod prelude {
 /// `ct_peer!([..])` passes command line arguments. `ct_peer!({ key: value })` calls the method `key` of
 /// [`StartOptions`] for each pair. Any other expression is converted into `StartOptions`.
 ///
-/// In a test, `ct_peer!(options, release)` also sets the [`release`](StartOptions::release). If that is a release of OTP
-/// that is not installed, the test is skipped: `ct_peer!({ erlang: Erlang::new() }, "27")`.
+/// In a test, `ct_peer!(options, release)` also sets the option [`release`](StartOptions::release). For example,
+/// `ct_peer!({ erlang: Erlang::new() }, "27")` starts a node of OTP 27. If that OTP release is not installed, the test
+/// is skipped.
 #[macro_export]
 macro_rules! ct_peer {
     ($($options:tt)*) => { $crate::__ct_peer!($crate $($options)*) };
@@ -207,25 +207,31 @@ macro_rules! ct_peer_name {
 ///
 /// Needs the feature `harness`.
 ///
-/// It accepts the flags of libtest and further ones, which `--help` lists. The book describes the flags
-/// (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and slots (`docs/src/groups.md`).
+/// The test executable accepts libtest's flags and some additional flags, which `--help` lists. The book describes the
+/// flags (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and the slots that limit how
+/// many nodes run at once (`docs/src/groups.md`).
 ///
 /// # Time limits
-/// `peer::main!(timetrap = "30s")` sets the time limit of each test and hook of the target that has none of its own and
-/// none from a group. Hooks of the suite have this limit, too. Write `"500ms"`, `"30s"`, `"2m"`, `"1h"`, or `"off"`.
-/// The order is: test, innermost group, suite, 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
+/// `peer::main!(timetrap = "30s")` sets the default time limit for all tests and hooks of the target, including the
+/// suite's hooks. Write `"500ms"`, `"30s"`, `"2m"`, `"1h"`, or `"off"`.
+///
+/// A test's own limit takes precedence, followed by the limit of its innermost group, and then this default. If none is
+/// set, the limit is 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
 ///
 /// # Panics and output
-/// The report of a failed test contains the panics of its threads: message, source location, and with `RUST_BACKTRACE=1` the
-/// backtrace. With `--nocapture` they are also printed at once. The previous panic hook prints panics of threads that
-/// belong to no test. A panic hook that a test sets is still called.
+/// The report of a failed test shows each panic of the test's threads, with its message and source location. With
+/// `RUST_BACKTRACE=1`, it also shows the backtrace. With `--nocapture`, panics are also printed as they happen.
 ///
-/// The output of the test itself is not captured: it goes to standard output at once, between the lines of the run.
-/// With `--format json`, add `--logfile PATH`: then the JSON lines go to that file.
+/// A panic on a thread that belongs to no test is printed by the previously installed panic hook. If a test sets its
+/// own panic hook, that hook is still called.
+///
+/// What the test itself prints is not captured. It goes to standard output at once, mixed with the harness's own
+/// output. With `--format json`, add `--logfile PATH` to write the JSON lines to a separate file.
 ///
 /// # Other harnesses
-/// Stock `cargo test` and `cargo nextest run` do not need this macro: there, every `#[peer_test]` is a `#[test]`, too.
-/// A target without `harness = false` does not use this `main`, but applies its `timetrap` and `weight`.
+/// The default harness does not need this macro. With it, every `#[peer_test]` is also a `#[test]`, which `cargo test`
+/// and `cargo nextest run` can run. If a target without `harness = false` uses this macro, the generated `main` is
+/// ignored, but the `timetrap` and `weight` arguments still apply.
 ///
 /// A target with `harness = false` does not run plain `#[test]` functions, and the compiler omits them without a
 /// warning. Move them to another target, or make them `#[peer_test]`s.
@@ -242,7 +248,7 @@ macro_rules! ct_peer_name {
 /// peer::main!(timetrap = "30s");
 /// ```
 ///
-/// A suite that holds a slot for the node that all its tests share:
+/// In this example, all tests share one node. `weight = 1` reserves a slot for that node:
 ///
 /// ```
 /// use peer::prelude::*;

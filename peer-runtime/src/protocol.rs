@@ -1,4 +1,4 @@
-//! The protocols that only an origin speaks, and the origin's end of a control connection.
+//! The origin's end of the control connection to a peer, and the message formats that nodes do not need.
 
 pub(crate) mod link;
 pub(crate) mod wire;

@@ -20,7 +20,8 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    /// Creates the resources for the test or group named `owner`, or for the whole program if `owner` is `None`.
+    /// Creates the resources for the test or group named `owner`. If `owner` is `None`, they belong to the whole
+    /// process.
     pub(crate) fn new(owner: Option<&str>) -> Self {
         Self { priv_dir: PrivDir::new(owner), ports: Ports::default() }
     }

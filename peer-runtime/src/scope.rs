@@ -1,4 +1,5 @@
-//! A scope owns the peers, mailboxes, console and directory of a test or a program, and cleans them up when it ends.
+//! A scope owns the peers, mailboxes, console and directory of a test, and cleans them up when it ends. Code outside
+//! any test uses the root scope, which lasts as long as the process.
 
 mod barriers;
 pub(crate) mod console;

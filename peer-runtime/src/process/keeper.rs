@@ -1,4 +1,4 @@
-//! The keeper: the process between an origin and its peers, and the parent of all peers.
+//! The keeper: a supervisor process that the origin starts, and that is the parent of all peers.
 //!
 //! It spawns the processes that the origin requests, and reports their exits. It also adopts orphans, so every process
 //! that a peer starts remains its descendant. When the origin exits for any reason, the keeper kills all its
@@ -23,11 +23,11 @@ mod supervisor;
 use origin_socket::{OriginSocket, Received, Request};
 use supervisor::Supervisor;
 
-/// How long the keeper waits after the origin's test runner has exited before it kills the origin. This applies unless
-/// the origin reports an interrupt.
+/// When the test runner (cargo or nextest) exits, the keeper kills the origin after this delay. `RUNNER_INTERRUPTED`
+/// applies instead if the origin reports an interrupt.
 const RUNNER_GONE: Duration = Duration::from_millis(500);
-/// The longer wait that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting down cleanly. It
-/// exceeds the time that the origin's nested cleanup takes.
+/// The delay that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting down cleanly. It is
+/// longer than all of the origin's cleanup steps take.
 const RUNNER_INTERRUPTED: Duration = Duration::from_secs(30);
 
 /// The first file descriptor after the standard streams.
@@ -45,7 +45,8 @@ pub(crate) fn serve(start: &Start) -> ! {
     os::exit_now(0)
 }
 
-/// Sets this process up as a keeper, and serves until the origin ends. The error says why it cannot be a keeper.
+/// Sets this process up as a keeper, and handles the origin's requests until the origin exits. Returns an error if the
+/// setup fails.
 fn begin(start: &Start) -> io::Result<()> {
     let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
     os::close_from(start, FIRST_FREE);

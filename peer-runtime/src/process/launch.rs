@@ -34,7 +34,8 @@ use peer_base::util::name;
 use peer_node::diag::error::Error;
 use peer_node::protocol::wire::{MAIN, SELF};
 
-/// The name of the argument that makes a process a node, as programs that do not know it print it.
+/// The name of the command-line flag that makes a process a node. An executable that does not know the flag prints this
+/// name in its error message.
 pub(crate) const FLAG: &str = "peer-node";
 
 /// The name of the folder with the programs that were built from other releases.
@@ -57,8 +58,8 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     args.extend(options.args.iter().cloned());
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
-        // Without `SELF`, the process would run `main` instead of the node. There is no such check for `MAIN`, because
-        // a wrapper command may embed it in another argument.
+        // Without the `SELF` argument, the process would run `main` instead of becoming a node. The `MAIN` argument is
+        // not checked in this way, because a wrapper command may embed it in another argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
             let problem = format!("the argument `{SELF}` is missing, without which the process does not become a node");
             return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {problem}")));

@@ -1,4 +1,5 @@
-//! The messages to keepers and relays, HTTP probes, and the first edition of the node protocol. This code does no I/O.
+//! Message formats: the messages to keepers and relays, the responses to HTTP readiness checks, and an older variant of
+//! the node protocol. This code does no I/O.
 
 pub(crate) mod first_edition;
 pub(crate) mod http;

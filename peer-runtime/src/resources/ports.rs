@@ -28,8 +28,8 @@ const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
 
 /// The port leases of one scope, or `None` after the scope has released them.
 ///
-/// A lease reserves a name that contains the port number. The port itself is not bound, so that a node can bind it,
-/// even after a restart.
+/// A lease is a machine-wide lock on a name that contains the port number. The port itself stays unbound, so that a
+/// node can bind it, even after a restart.
 #[derive(Debug)]
 pub(crate) struct Ports(Mutex<Option<Vec<NameLease>>>);
 
@@ -91,8 +91,8 @@ fn failed(error: &io::Error) -> Error {
 ///
 /// Checks without `SO_REUSEADDR`, since not every server sets it: a port with connections in TIME_WAIT is not free.
 fn is_free(port: u16) -> io::Result<bool> {
-    // Avoid binding a UDP socket if possible. A process that another thread spawns would inherit the socket until its
-    // `exec`, which would prevent the server from binding the port.
+    // Avoid binding a UDP socket if possible. If another thread spawns a child process now, the child inherits the
+    // socket until its `exec`. During that time, the server could not bind the port.
     let kinds: &[Type] = match os::is_listed_for_udp(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
@@ -120,14 +120,17 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
-    // A process that another thread spawns inherits this socket until its `exec`. With `SO_REUSEADDR`, the inherited
-    // socket does not block a server that also sets that option, as the TCP listeners of std and tokio do.
+    // If another thread spawns a child process now, the child inherits this socket until its `exec`. Set
+    // `SO_REUSEADDR`, so that this copy does not block a server that also sets the option. The TCP listeners of std and
+    // tokio set it.
     socket.set_reuse_address(true)
 }
 
 /// Returns all ports that may be leased. If possible, these lie above the well-known services and below the ephemeral
-/// range. An outgoing connection could take an ephemeral port while its node restarts. Ports above the ephemeral range
-/// are refused by servers such as redis, which derive a second port by adding an offset to the first.
+/// range.
+///
+/// Ephemeral ports are avoided because an outgoing connection could take one while its node restarts. Higher ports are
+/// avoided because servers such as Redis refuse them: they add an offset to get a second port.
 fn ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))

@@ -19,7 +19,7 @@ const KEEP: &str = "PEER_KEEP_DIRS";
 
 #[derive(Debug)]
 pub(crate) struct PrivDir {
-    /// The name of the test or the group; `None` for a program.
+    /// The name of the test or the group. `None` for the root scope, which belongs to the whole process.
     owner: Option<String>,
     /// Set only in a node: the path that the origin chose for this directory, inside the directory of the scope that
     /// owns the node.
@@ -82,8 +82,8 @@ impl PrivDir {
 
     pub(crate) fn make(&self) -> Result<PathBuf, Error> {
         let mut state = self.state.lock();
-        // Creating the origin's directory fails if the node runs on another machine or as another user. The node then
-        // creates its own directory.
+        // In a node, try the directory that the origin chose. Creating it fails if the node runs on another machine or
+        // as another user. The node then chooses its own directory.
         if let (PrivDirState::Unnamed, Some(given)) = (&*state, self.given.get())
             && make_both(given).is_ok()
         {
@@ -98,7 +98,7 @@ impl PrivDir {
             };
             match secure_dir::create(&path) {
                 Ok(()) => {}
-                // A peer has already created the planned directory.
+                // A peer has already created the directory at the chosen path.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && planned && is_secure(&path) => {}
                 // A process with the same pid in another container has created this directory, so choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {

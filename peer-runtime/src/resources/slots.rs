@@ -5,12 +5,12 @@
 //! lock when the holding process exits. A process with a budget of N uses the first N files, so processes with
 //! different budgets share the same files. An exclusive test locks all files.
 //!
-//! Before a process collects slots, it acquires another lock, the *turn*, and holds the turn until it has all the slots
-//! that it needs. As a result, two processes cannot deadlock with half of their slots each, and small tests cannot
-//! starve a large test. The kernel decides which process gets the turn next, regardless of test size or order of
-//! arrival.
+//! Before a process collects slots, it acquires a separate lock, called the *turn*. It holds that lock until it has all
+//! the slots that it needs. As a result, two processes cannot deadlock with half of their slots each, and small tests
+//! cannot starve a large test. The kernel decides which process gets the turn lock next, regardless of test size or
+//! order of arrival.
 //!
-//! A holder of slots must not wait for more slots, because all holders would deadlock if each of them did so.
+//! A test that holds slots must not wait for more. If all holders did so, they would deadlock.
 
 use std::fmt;
 use std::io;
@@ -34,7 +34,7 @@ use lock::{Cancel, Lock};
 /// The maximum budget. It is limited because an exclusive test needs one file descriptor for each slot.
 pub(crate) const MOST: u32 = 256;
 
-/// The weight of an exclusive test: more than any budget.
+/// The number of slots that an exclusive test requests. It exceeds any budget.
 pub(crate) const ALONE: u32 = u32::MAX;
 
 #[derive(Debug)]

@@ -1,4 +1,5 @@
-//! The barriers of a scope: which participants they wait for, and when they break.
+//! The barriers of a scope. This module decides which participants a barrier waits for, and when a barrier *breaks*,
+//! which fails all waits at it.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -39,15 +40,15 @@ pub(crate) struct Barriers {
 enum Participants {
     NodesAndOrigin,
     Nodes,
-    /// Only the named nodes, which run the test body. Once the first of these nodes has finished, `left` holds the
-    /// error that later arrivals receive.
+    /// Only the named nodes, which run the body of an `everywhere` test. Once one of these nodes has finished the body,
+    /// `left` holds the error that later arrivals receive.
     Ranks {
         names: Vec<String>,
         left: Option<Broken>,
     },
 }
 
-/// Identifies another scope in the origin, when one of its threads arrives at a barrier of this scope.
+/// The scope of a thread that arrives at another scope's barrier, such as a test at a barrier of its group.
 pub(super) struct Caller {
     pub(super) label: String,
     pub(super) scope: u64,
@@ -129,8 +130,8 @@ impl Barriers {
         answers
     }
 
-    /// Returns the error for an origin that arrives while its scope has no nodes. Without this error, the origin would
-    /// pass at once, and nodes that start later would wait for it in vain.
+    /// Returns the error for an origin that arrives at a barrier while its scope has no nodes. Without this error, the
+    /// origin would pass the barrier at once, and nodes that start later would wait for it in vain.
     fn without_nodes(&self) -> Broken {
         let what = "no other participant exists: this scope has no running node";
         Broken::new(Break::Refused, what).hint(if self.is_test {
@@ -185,7 +186,7 @@ impl Barriers {
     }
 }
 
-// For the harness, which chooses the participants, ends the scope and reports the waits.
+// Methods for the test harness, which chooses the participants, closes the barriers, and reports who is waiting.
 #[cfg(feature = "test")]
 impl Barriers {
     /// Breaks all barriers, and refuses later arrivals.
@@ -197,7 +198,7 @@ impl Barriers {
         break_all(meetings, &Broken::new(Break::Ended, why));
     }
 
-    /// Excludes the origin from barriers that do not count their parties.
+    /// Excludes the origin from all barriers, except those that wait for a fixed number of participants with `parties`.
     pub(crate) fn restrict_to_nodes(&self) {
         *self.participants.lock() = Participants::Nodes;
     }
@@ -208,8 +209,8 @@ impl Barriers {
             ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
     }
 
-    /// Called when the test body of the rank `name` has finished. Breaks all current and future barriers that wait for
-    /// that rank.
+    /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all current and future
+    /// barriers that wait for that node.
     pub(crate) fn rank_leaves(&self, name: &str, node: &str) {
         let text = "the node has finished its test body and will not arrive";
         let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };

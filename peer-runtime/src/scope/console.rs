@@ -51,8 +51,8 @@ pub(crate) enum LineKind {
 }
 
 impl Line {
-    /// Whether this crate wrote the line, and not the node's own code. `kind` cannot tell, because the notes that this
-    /// crate prints inside a node arrive as ordinary output.
+    /// Whether this library wrote the line, as opposed to the node's own code. The field `kind` is not enough to tell,
+    /// because the notes that this library prints inside a node arrive as ordinary output.
     #[cfg(feature = "test")]
     pub(crate) fn is_note(&self) -> bool {
         self.text.starts_with(NOTE)
@@ -147,7 +147,8 @@ impl Console {
     }
 
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
-        // A program omits its own name from its notes. If the program is a node, its origin adds the name.
+        // Do not prefix a note with this process's own name on standard error. If this process is a node, its origin
+        // adds the name.
         let node = if matches!(self.sink, Sink::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
@@ -196,7 +197,7 @@ impl Console {
     }
 }
 
-// For the scope of a test, whose report reads the log.
+// Methods for a test's console, whose log goes into the test's report.
 #[cfg(feature = "test")]
 impl Console {
     pub(super) fn of_test(show: Option<Show>) -> Self {

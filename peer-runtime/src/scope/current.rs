@@ -20,15 +20,15 @@ thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
-/// The mark that identifies the threads of `#[peer_test]`s. It is initialized only in an executable that has such
-/// tests. If no mark is available (`None`), any thread may belong to one of them.
+/// The inheritable mark that identifies the threads of `#[peer_test]`s. It is initialized only in an executable that
+/// has such tests. It holds `None` if this system cannot mark threads. Any thread may then belong to a `#[peer_test]`.
 static MARK: OnceLock<Option<Mark>> = OnceLock::new();
 
-/// A function that returns the scope of the plain test running on the calling thread, if there is one.
+/// A function that returns the scope of the ordinary `#[test]` that runs on the calling thread, if there is one.
 static PLAIN_TEST: OnceLock<fn() -> Option<Scope>> = OnceLock::new();
 
-/// Prevents the threads that a `#[peer_test]` starts from using the root scope, where their peers would outlive the
-/// test. Runs before main.
+/// Records that this executable has `#[peer_test]`s. Threads that such a test starts then cannot use the root scope, in
+/// which their peers would outlive the test. Runs before `main`.
 pub(crate) fn has_peer_tests() {
     MARK.get_or_init(Mark::new);
 }
@@ -45,7 +45,7 @@ pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
     PLAIN_TEST.get_or_init(|| find);
 }
 
-/// Returns the root scope of this program or node. It owns everything that no other scope owns.
+/// Returns the root scope, which lasts as long as this process. It owns everything that no other scope owns.
 pub(crate) fn root() -> &'static Scope {
     static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
     ROOT_SCOPE.get_or_init(Scope::of_program)
@@ -53,9 +53,11 @@ pub(crate) fn root() -> &'static Scope {
 
 /// Returns the scope of the calling thread.
 ///
-/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`. A thread that a
-/// test starts does not inherit the test's scope: it must [`enter`](Scope::enter) it. Until it does, the result is
-/// `None` if the thread descends from a `#[peer_test]`, and otherwise the scope of the whole executable.
+/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`.
+///
+/// A thread that a test starts does not inherit the test's scope, and must call [`enter`](Scope::enter). Without that
+/// call, this function returns `None` on a thread that descends from a `#[peer_test]`. On any other thread, it returns
+/// the scope of the whole executable.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
@@ -66,7 +68,8 @@ pub fn scope() -> Option<Scope> {
     entered().or_else(|| PLAIN_TEST.get()?()).or_else(|| has_root().then(|| root().clone()))
 }
 
-/// The scope that the calling thread has entered; `None` if the thread's locals are destroyed.
+/// Returns the scope that the calling thread has entered, if any. Also returns `None` once the thread-local storage has
+/// been destroyed.
 pub(super) fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
@@ -135,7 +138,8 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
     CURRENT.try_with(|current| current.replace(scope)).ok().flatten()
 }
 
-/// Starts a peer that is not linked: it ends with its origin. Mirrors OTP's `start/1`.
+/// Starts a peer that is not linked to the current scope. The peer can run until this process exits. Mirrors OTP's
+/// `start/1`.
 ///
 /// Use it for a server that is stored in a static and shared by all tests of an executable. The directory and the ports
 /// of the test that started the peer are kept for as long as the peer exists. A crash of the peer does not by itself
@@ -188,9 +192,9 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// so that no two tests, runs or attempts share a directory.
 ///
 /// The directory is removed once the test has passed and its linked peers have ended. If the test fails, the directory
-/// is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the environment to keep all directories. A
-/// program's directory is removed when its main returns or it calls [`exit`](std::process::exit), and is kept when a
-/// signal kills the program.
+/// is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the environment to keep all directories. Outside a
+/// test, the directory is removed when `main` returns or the process calls [`exit`](std::process::exit). It is kept if
+/// a signal kills the process.
 ///
 /// In a node, the directory is `<name of the node>` inside the directory of the scope that started the node. It
 /// survives a [`restart`](crate::Peer::restart), and is removed or kept together with the scope's directory. A node
@@ -227,11 +231,12 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 /// A process that does not use this crate may take the port. A server that can listen on port 0 and report its port
 /// needs no lease.
 ///
-/// If another thread spawns a process during this call, the port can stay bound until that process runs its program.
-/// This affects only TCP servers without `SO_REUSEADDR`; the listeners of std and tokio set it.
+/// If another thread spawns a child process during this call, the port can stay bound until that child calls `exec`.
+/// This affects only TCP servers without `SO_REUSEADDR`; the listeners of std and tokio set that option.
 ///
 /// # Errors
-/// All ports are in use, or the process has no free descriptor; `is_noscope` as for [`priv_dir`].
+/// Fails if all ports are in use, or if the process has no free file descriptor. Fails with `is_noscope` in the same
+/// cases as [`priv_dir`].
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -245,7 +250,8 @@ pub fn free_port() -> Result<u16, Error> {
     checked("free_port")?.resources().ports.lease()
 }
 
-/// The test that the calling thread belongs to; `None` if the thread's locals are destroyed.
+/// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local
+/// storage has been destroyed.
 pub(super) fn test() -> Option<Scope> {
     entered().filter(Scope::is_test)
 }
@@ -255,12 +261,13 @@ pub(crate) fn mailboxes() -> Arc<Mailboxes> {
     Arc::clone(&scope_or_root().0.mailboxes)
 }
 
-/// Writes a remark of `peer` to the console of the calling thread's scope.
+/// Writes a note from this library to the console of the calling thread's scope.
 pub(crate) fn note(text: &str) {
     scope_or_root().event(&node::name(), PeerEvent::Note(text));
 }
 
-/// Chooses where the calling thread arrives at the barrier `name`. In a node, `origin` leads to the node's origin.
+/// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a node, the parameter
+/// `origin` forwards the wait to the node's origin.
 pub(crate) fn barrier_gate(name: &str, origin: Option<Arc<dyn BarrierGate>>) -> Result<Arc<dyn BarrierGate>, Error> {
     // On a thread of a test, the barrier belongs to that test, even if this process is also a node.
     match (test(), origin) {

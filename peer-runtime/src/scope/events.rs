@@ -33,7 +33,7 @@ impl PeerEvents for Scope {
             }
             #[cfg(feature = "faults")]
             PeerEvent::Band(band) => self.add_band(band),
-            // A program reports leaks on its console only.
+            // Record leaked processes only for a test's report. Outside a test, they appear only on the console.
             PeerEvent::Leaked(leak) if self.is_test() => self.0.leaks.lock().push(leak),
             PeerEvent::Leaked(_) => {}
             PeerEvent::Exited(exit) if self.is_test() || program::is_ended_by_harness() => {
@@ -43,12 +43,13 @@ impl PeerEvents for Scope {
             PeerEvent::UnlinkedCrash(exit) => self.0.incidents.unlinked_crash(exit),
             PeerEvent::PanicReceived(location) => self.0.incidents.panic_received(name, location),
             PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
-            // The console of a program already shows its escalated stops and its power losses.
+            // Outside a test, there is no report to add the caveat to. The console already shows its cause, such as a
+            // killed peer or a power loss.
             PeerEvent::Caveat(_) => {}
             PeerEvent::Crashed { at, is_trap: false, .. } if self.0.incidents.is_late(name, at) => {}
             PeerEvent::Crashed { report, .. } => {
                 let Some(listener) = &self.0.listener else {
-                    // The scope belongs to this program, so the program exits with the peer.
+                    // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
                     self.0.resources.priv_dir.keep();
                     if !program::may_exit_after_crash() {
@@ -69,7 +70,7 @@ impl PeerEvents for Scope {
 
 impl Owner for Scope {
     fn errors_reach_test(&self) -> bool {
-        // A test may use the peers and the histories of its groups.
+        // Check the enclosing groups too, because a test may use their peers and their operation histories.
         let caller = current::test();
         caller.as_ref().unwrap_or(self).and_outer().all(|scope| observation::is_for_test(scope.consumers()))
     }
@@ -77,7 +78,7 @@ impl Owner for Scope {
 
 impl BarrierGate for Scope {
     fn arrive(&self, who: Who, arrival: Arrival) {
-        // A test that shares the nodes of a group arrives at a barrier of the group.
+        // The calling thread may be in another scope, for example when a test waits at a barrier of its group.
         let other = current::entered().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
         self.barriers().arrive(who, caller, arrival, self.errors_reach_test());

@@ -18,7 +18,8 @@ use crate::diag::foreign::client_errors;
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// An attempt that finishes within this time is assumed not to have waited for a hanging request.
+/// An attempt that finishes within this time counts as quick. A slower attempt may have been blocked by a request to a
+/// hanging peer.
 const QUICK: Duration = Duration::from_millis(150);
 
 /// The result recorded for an attempt that the deadline interrupted.
@@ -28,11 +29,12 @@ const UNFINISHED: &str = "it did not finish";
 /// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to 100
 /// ms.
 ///
-/// Use it for a condition that no event reports, such as a log that catches up. Calls, mailboxes and barriers need no
-/// polling. The timeline of a failed test shows the attempts. OTP has no such function.
+/// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
+/// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.
 ///
 /// # Errors
-/// `is_timeout` after `limit`, with the result of the last attempt. An attempt that is still running then is abandoned.
+/// Fails with `is_timeout` once `limit` has passed. The error includes the result of the last attempt. An attempt that
+/// is still running at the deadline is cancelled.
 ///
 /// ```
 /// use peer::prelude::*;

@@ -1,4 +1,4 @@
-//! The `Scope` type, which owns the resources of a test or a program and releases them when it ends.
+//! The `Scope` type, which owns the resources of a test or of the whole process, and releases them when it ends.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -36,7 +36,7 @@ pub(crate) use records::Attachment;
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 
-/// Owns the resources of a test or a program: its linked peers, mailboxes, console, directory and ports.
+/// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
 ///
 /// Each test has a scope, which is current on the test's own thread. For a `#[peer_test]`, it is also current on all
 /// threads of the test's runtime. On any other thread, call [`enter`](Self::enter). A program that is not a test has
@@ -65,7 +65,7 @@ pub(super) struct ScopeState {
     pub(super) console: Arc<Console>,
     /// Why the scope ended; set when it ends.
     pub(super) ended: OnceLock<String>,
-    /// Notifies the test when a linked peer goes down. `None` in the scope of a program.
+    /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to no test.
     pub(super) listener: Option<Listener>,
     pub(super) leaks: Mutex<Vec<Leak>>,
     pub(super) incidents: Incidents,
@@ -156,8 +156,8 @@ impl Scope {
     /// Returns an error if the scope has ended, or if this process is a node that has not called `peer::node::enter`.
     pub(super) fn check(&self, operation: impl Into<Operation>) -> Result<(), Error> {
         if node::has_not_entered() {
-            // Without this check, a test that starts its own executable through a prefix command would start itself
-            // recursively forever.
+            // A test may start its own executable as a node through a wrapper command. Without this check, that node
+            // would run the test again, and so on forever.
             let what = "this process was started as a node but has not called `peer_node::enter()`";
             let hint = "make `let _node = peer_node::enter();` the first line of this executable's `main`";
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
@@ -174,7 +174,8 @@ impl Scope {
         &self.0.network
     }
 
-    /// Returns a callback for when the network is lost. In a test, it ends the test; in a program, it prints a note.
+    /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
+    /// prints a note.
     #[cfg(feature = "test")]
     pub(crate) fn on_network_lost(&self) -> impl FnOnce(String) + Send + use<> {
         let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
@@ -203,7 +204,8 @@ impl Scope {
         &self.0.caveats
     }
 
-    /// Returns the tracker of the scope's history operations and cleanups that are in progress.
+    /// Returns the tracker of the running history operations and cleanups. These can receive a peer's errors in place
+    /// of the test.
     pub(crate) fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }

@@ -1,4 +1,4 @@
-//! The unexpected exits of a scope's peers, and the panics that callers received.
+//! Records the unexpected exits of a scope's peers, and the panics that remote calls returned as errors.
 
 #[cfg(feature = "test")]
 use std::collections::HashSet;
@@ -13,9 +13,9 @@ use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Verdict;
 
-/// How many received panics are kept.
+/// The maximum number of recorded panics that remote calls returned as errors.
 const PANICS: usize = 256;
-/// The maximum number of unobserved crashes of unlinked peers that are kept.
+/// The maximum number of recorded crashes of unlinked peers. Only crashes that no test has noticed are kept.
 const UNLINKED: usize = 64;
 
 #[derive(Default)]
@@ -30,8 +30,8 @@ struct IncidentLog {
     /// When the scope began to stop its peers.
     #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     ended: Option<Instant>,
-    /// When the scope's test ended, and the peers that were already exiting at that time. Any other peer may exit
-    /// merely because the test ended.
+    /// When the scope's test ended, and which peers were already exiting at that time. A later exit of any other peer
+    /// may be just a result of the test's end.
     late: Option<(Instant, Vec<Arc<str>>)>,
     /// The panics that a caller received as an error: the node and the location of each.
     received_panics: Vec<(String, String)>,
@@ -67,7 +67,7 @@ impl Incidents {
         self.0.lock().unlinked.iter().filter(is_unknown).cloned().collect()
     }
 
-    /// Returns whether the scope was already ending at time `at`, when the peer `node` began to exit.
+    /// Returns whether an exit of the peer `node` at time `at` may be just a result of the scope's end.
     pub(super) fn is_late(&self, node: &str, at: Instant) -> bool {
         self.0.lock().is_late(node, at)
     }
@@ -80,7 +80,7 @@ impl Incidents {
     }
 }
 
-// For the end of a test's scope, and for its report.
+// Methods for ending a test's scope and for writing its report.
 #[cfg(feature = "test")]
 impl Incidents {
     /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then.
@@ -97,7 +97,8 @@ impl Incidents {
         panics.retain(|panic| {
             let is_it = |(node, location): &(String, String)| *node == panic.node && *location == panic.location;
             let at = received.iter().position(is_it);
-            // Each received panic was printed once, so it cancels only one printed panic.
+            // A panic that a caller received was also printed exactly once, so each received panic removes only one
+            // printed panic.
             at.map(|at| received.swap_remove(at));
             at.is_none() && state.ended.is_none_or(|ended| panic.at <= ended)
         });

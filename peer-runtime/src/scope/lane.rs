@@ -1,4 +1,5 @@
-//! Records a test's own activity for its bundle: the lines that it printed, and its attempts in `eventually`.
+//! Records what the test itself did, for the timeline of a failed test: the lines that it printed, and its attempts in
+//! `eventually`.
 
 #![cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
 
@@ -15,7 +16,8 @@ use crate::util::bounded_log::BoundedLog;
 const OUTPUT: usize = 1 << 20;
 /// The maximum length of a recorded line, in bytes. Longer lines are truncated.
 const LONGEST_LINE: usize = 16 << 10;
-/// The maximum number of recorded series of attempts with equal results. The oldest are dropped first.
+/// The maximum number of recorded `Attempts` entries. Each entry stands for consecutive attempts with the same result.
+/// The oldest entries are dropped first.
 const SERIES: usize = 500;
 /// The maximum length of an attempt's recorded result. Longer results are truncated.
 const LONGEST_RESULT: usize = 1 << 10;
@@ -101,7 +103,8 @@ impl Lane {
         all.push_back(attempt);
     }
 
-    /// Records that an `eventually` call has given up, and that its last attempts did not wait for a hanging request.
+    /// Records that an `eventually` call has timed out although its last attempts finished quickly. This shows that the
+    /// test was polling, and was not blocked by a hanging request.
     pub(super) fn stop_polling(&self) {
         *self.polled_until.lock() = Some(Instant::now());
     }

@@ -71,7 +71,7 @@ impl Panics {
         if !state.is_closed {
             state.count += 1;
             panicked.number = state.count;
-            // The limit counts panics, so each has the size 1.
+            // The limit is a number of panics rather than bytes, so each entry has size 1.
             state.kept.push(panicked, 1);
         }
         !state.is_closed
@@ -82,8 +82,8 @@ impl Panics {
         self.state.lock().skip.get_or_insert_with(|| why.to_owned());
     }
 
-    /// Takes the reason given for the first skip. It is stored here because another thread may have caught the skip's
-    /// panic payload.
+    /// Removes and returns the reason from the test's first `skip`. `skip` unwinds with a panic, and another thread may
+    /// catch that panic, so the reason is also stored here.
     pub(crate) fn take_skip(&self) -> Option<String> {
         self.state.lock().skip.take()
     }

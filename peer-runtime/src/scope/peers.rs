@@ -79,8 +79,8 @@ impl Peers {
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
         let known = entries.iter().find(|known| known.peer.is(peer));
-        // Check while holding the lock, so that either the ending scope finds this peer, or this check sees that the
-        // scope has ended.
+        // Check while holding the lock, to avoid a race with the end of the scope. Either the ending scope finds this
+        // peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {
             check()?;
         }
@@ -100,8 +100,8 @@ impl Peers {
         Ok(())
     }
 
-    /// Returns a future that completes when the scope ends. If the scope has already ended and has survivors, the
-    /// future never completes, so that a survivor can restart.
+    /// Returns a future that completes when the scope ends. The future never completes if the scope has already ended
+    /// and some peers have outlived it. This lets those peers restart.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
@@ -120,7 +120,7 @@ impl Peers {
     }
 }
 
-// For the end of a test's scope, and for its report.
+// Methods for ending a test's scope and for writing its report.
 #[cfg(feature = "test")]
 impl Peers {
     pub(super) async fn started(&self) {
@@ -128,7 +128,7 @@ impl Peers {
         let _ = self.starting.subscribe().wait_for(|count| *count == 0).await;
     }
 
-    /// Marks as survivors the linked peers that still have a handle outside the scope, and returns them.
+    /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it. Returns those peers.
     pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
         let held = entries.iter_mut().filter(|entry| !entry.survives && entry.is_held());

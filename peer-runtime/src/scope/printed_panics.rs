@@ -1,5 +1,5 @@
-//! Detects panics in the output of peers. A panic in a task, a thread or a program is only printed, because no call
-//! returns it.
+//! Detects panics in the output of peers. Some panics show up only there, because no remote call returns them: panics
+//! in background tasks and threads, and panics in peers that are not nodes.
 
 use std::fmt;
 use std::time::Instant;

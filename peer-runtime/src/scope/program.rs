@@ -1,4 +1,4 @@
-//! Cleanup of a program's scope: the program's directory is removed when the program exits.
+//! Cleans up the root scope when this process exits. In this module, "the program" means this process.
 
 use std::sync::{Arc, OnceLock};
 
@@ -46,8 +46,8 @@ pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
     *END.lock() == End::HarnessBegun { has_crash: true }
 }
 
-/// Returns whether the I/O thread may call `exit` because a peer went down. It may not once the harness is ending the
-/// scope: the thread would block in `exit` while the harness needs it.
+/// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the harness has begun to
+/// end the scope. The I/O thread would then block in `exit`, while the harness still needs that thread.
 pub(super) fn may_exit_after_crash() -> bool {
     let mut end = END.lock();
     *end = if matches!(*end, End::HarnessBegun { .. }) { End::HarnessBegun { has_crash: true } } else { End::Exit };

@@ -21,7 +21,8 @@ pub(super) fn add_peer(peer: &Peer) {
     }
 }
 
-/// Sends `message` to the peer whose mailboxes have the number `home`. Returns `None` if there is no such peer.
+/// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that names the owning
+/// process. Returns `None` if there is no such peer.
 pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), Error>> {
     let peers: Vec<_> =
         PEERS.lock().iter().filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current())).collect();

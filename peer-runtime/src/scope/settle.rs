@@ -17,10 +17,10 @@ use crate::origin::{self, Incarnation};
 /// How long a failing test waits for peers that are exiting at the moment of the failure.
 const SETTLED: Duration = Duration::from_millis(50);
 
-/// How long to wait for exiting peers before writing the line that precedes a panic message. This wait counts against
-/// the test's time limit.
+/// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line before the panic
+/// message. This wait counts against the test's time limit.
 const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
-/// How long to wait for exiting peers when the report has no later chance to learn how they exited.
+/// How long to wait for exiting peers if this is the last chance to learn, for the report, how they exited.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the

@@ -48,7 +48,8 @@ pub(super) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
 }
 
 impl Process {
-    /// Returns the peer's unexpected exit, if any. The exit of a tool whose exit status is its result does not count.
+    /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not count, because its
+    /// exit status is just its result.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
         let is_result = |exit: &UnexpectedExit| exit.is_tool && exit.verdict(false, Crashes::Fail) == Verdict::NoCrash;
         self.current.life.unexpected_exit().filter(|exit| !is_result(exit))
@@ -73,8 +74,8 @@ pub(crate) struct UnlinkedExit {
 }
 
 impl UnlinkedExit {
-    /// Returns whether this exit can explain a failure at `time`. A shared peer's exit counts even if one test has
-    /// observed it through a failed call, because the other tests have not.
+    /// Returns whether this exit can explain a test failure at `time`. For a peer that several tests share, the exit
+    /// counts even if one test has already noticed it through a failed call. The other tests do not know about it.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
         self.exit.may_explain(time) || self.is_shared && self.exit.verdict(false, Crashes::Fail) == Verdict::Excused
     }
@@ -151,7 +152,8 @@ impl Scope {
     /// its peers.
     pub(crate) fn forget_peers(&self) {
         self.0.peers.clear(Process::matters);
-        // End the network only now, because a crash while the peers are being stopped also needs the packet capture.
+        // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
+        // packet capture.
         self.network().end();
         if self.0.peers.survivors().is_empty() {
             SCOPES.lock().retain(|scope| scope.id() != self.id());

@@ -39,7 +39,7 @@ impl<T> BoundedLog<T> {
     }
 }
 
-// For the report of a test, which takes entries out of the logs.
+// Methods that a test's report uses to remove entries from a log.
 #[cfg(feature = "test")]
 impl<T> BoundedLog<T> {
     /// Removes the entries for which `keep` is false. They do not count as dropped.

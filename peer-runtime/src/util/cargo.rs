@@ -1,4 +1,5 @@
-//! Where cargo and nextest keep their files, how to build a program, and whether it is outdated.
+//! Finds the directories of cargo and nextest, the command that builds an executable, and whether an executable is
+//! older than its sources.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -68,8 +69,9 @@ pub(crate) fn output_dir() -> Option<&'static Path> {
             let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"].into_iter().find_map(path_in);
             return Some(workspace.join(chosen.unwrap_or_else(|| "target".into())));
         }
-        // With `build.build-dir`, test executables are outside the target directory. The test runner lists both
-        // directories in the library path, so search there. `cargo metadata` would not know the flags of this run.
+        // With `build.build-dir`, test executables are outside the target directory. The test runner puts both
+        // directories in the library path, so look for the target directory there. `cargo metadata` cannot be used,
+        // because it does not know the flags of this run.
         let listed: Vec<PathBuf> = env::split_paths(&env::var_os(LIBRARY_PATH).unwrap_or_default()).collect();
         let own = listed.iter().position(|path| path.canonicalize().ok().as_deref() == OWN.parent());
         let around = own.into_iter().flat_map(|own| listed.iter().take(own + 2).skip(own.saturating_sub(1)));
@@ -189,7 +191,8 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
     let built = modified(program)?;
-    // Cargo lists the sources in a file beside the program, as a rule for make. A backslash escapes a space in a path.
+    // Cargo lists the sources in a `.d` file beside the executable, in Makefile syntax. A backslash escapes a space in
+    // a path.
     let rule = fs::read_to_string(program.with_extension("d")).ok()?.replace("\\ ", "\0");
     let sources = rule.split_once(": ")?.1.split_whitespace().map(|source| source.replace('\0', " "));
     let newer =

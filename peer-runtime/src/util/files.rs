@@ -36,7 +36,7 @@ pub(crate) struct CopiedFile {
     pub(crate) adds: bool,
 }
 
-/// Lists `paths`, and all files below those that are directories. The error names the path that cannot be read.
+/// Lists the files in `paths`, and recurses into directories. The error names the path that cannot be read.
 pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Vec<CopiedFile>> {
     let mut files = Vec::new();
     for path in paths {
@@ -104,7 +104,8 @@ pub(crate) fn place(content: &mut impl Read, path: &Path, new: Option<Modes>) ->
     let modes = match (fs::symlink_metadata(path).map_err(|error| (error.kind(), error)), new) {
         (Err((ErrorKind::NotFound, _)), Some(modes)) => modes,
         (Err((ErrorKind::NotFound, _)), None) => return Ok(Placed::Missing),
-        // Opening a fifo would block. A file that cannot be read counts as different.
+        // Compare only regular files, because opening a fifo would block. A file that cannot be read counts as
+        // different.
         (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => return Ok(Placed::Equal),
         (Ok(_) | Err((ErrorKind::NotADirectory, _)), _) => return Ok(Placed::Different),
         (Err((_, error)), _) => return Err(error),

@@ -4,8 +4,8 @@ use std::io::BufRead;
 
 /// The lines of `bytes`, each with its line break. The last one may have none.
 ///
-/// This uses `skip_until` because users build this crate without optimization, and that method runs the standard
-/// library's optimized search.
+/// This uses `skip_until` for speed. That method runs the standard library's precompiled search, which is fast even
+/// when this crate is built without optimization.
 pub(crate) fn split(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let all = bytes;

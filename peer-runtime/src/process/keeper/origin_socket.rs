@@ -73,7 +73,8 @@ impl OriginSocket {
             }
         }
         if any {
-            // `None` if fewer arrived than were sent: this process has reached its limit of open files.
+            // Store `None` if some descriptors are missing. The kernel drops them when this process has reached its
+            // limit of open files.
             self.descriptors.push_back(came.try_into().ok());
         }
         self.stream.filled(received.bytes);

@@ -18,8 +18,8 @@ use crate::os::{self, NameLease, Orphans, SignalFd};
 use crate::protocol::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use peer_base::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 
-/// How long an exiting keeper waits for guards to remove their containers, pods and jobs. A guard's own time-out is
-/// shorter.
+/// How long an exiting keeper waits for its guards, the child processes that remove containers, pods and jobs. A
+/// guard's own time-out is shorter.
 const GUARDS: Duration = Duration::from_secs(90);
 
 /// The maximum number of children to reap, or of searches to repeat, before the keeper handles other events.
@@ -28,8 +28,8 @@ const AT_ONCE: usize = 1000;
 struct Child {
     pid: u32,
     is_guard: bool,
-    /// Set once the child has exited. Holds the state of killing its descendants, and the time at which the killing
-    /// starts.
+    /// Set once the child has exited. Holds the progress of killing the child's descendants, and the time at which the
+    /// killing starts.
     ending: Option<(SubtreeKill, Deadline)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
     pausing: Option<(Deadline, u32)>,
@@ -181,8 +181,8 @@ impl Supervisor {
             child.ending = Some((SubtreeKill::new(Some(pid)), Deadline::after(grace)));
         }
         if grace.is_zero() {
-            // Run a step before killing the group, because the step records command lines, and a killed process has no
-            // command line.
+            // Run one kill step before killing the process group. The step records the command lines of leaked
+            // processes, which cannot be read after the kill.
             self.step(tag);
             kill_group(pid);
         }
@@ -228,8 +228,8 @@ impl Supervisor {
         self.inherited.untrack(tag);
         self.socket.send(&event(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
-            // No children remain, so kill the orphans whose tag is unknown: they descend from some former child. Run
-            // only one step, so that an unkillable process cannot block the keeper.
+            // All spawned children are gone, so any remaining orphan is left over from one of them, even if its tag is
+            // unknown. Kill these orphans. Run only one step, so that an unkillable process cannot block the keeper.
             SubtreeKill::new(None).step(|| {
                 self.stop_groups(None);
                 self.find(|supervisor| supervisor.inherited_from(None))
@@ -240,9 +240,9 @@ impl Supervisor {
 
     /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is `None`.
     ///
-    /// A chain of processes may fork and exit faster than the keeper can list them, but the keeper adopts each of them.
-    /// An exited process keeps its group id reserved until it is reaped, so stopping that group also stops the process
-    /// that is currently running.
+    /// This catches a process that repeatedly forks and exits, faster than the keeper can list it. The keeper adopts
+    /// every exited process of such a chain, and can read its group id until it is reaped. Stopping that group also
+    /// stops the chain's running process.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
@@ -278,7 +278,7 @@ impl Supervisor {
             from.retain(|pid| !self.reap(*pid));
             let ended = from.len() < all;
             from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
-            // If an orphan exited after it was listed, it may have left new orphans, so repeat an empty search.
+            // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
             if !from.is_empty() || !ended {
                 return from;
             }
@@ -297,7 +297,7 @@ impl Supervisor {
         for _ in 0..AT_ONCE {
             let roots = roots(self);
             let found = self.search.below(&Roots::Pids(roots.clone()));
-            // If an orphan exited after it was listed, it may have left new orphans, so repeat an empty search.
+            // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
             let mut ended = false;
             for pid in roots {
                 ended |= !self.tags.contains_key(&pid) && self.reap(pid);

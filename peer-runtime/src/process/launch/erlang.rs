@@ -23,8 +23,8 @@ pub(crate) use start::{Cluster, Name, Origin, Start, interface_config};
 pub(crate) use variables::variable;
 
 /// The default flags of `erl`. They start few schedulers, because many nodes share the test machine. They turn off busy
-/// waiting in dirty schedulers, which doubles the boot time on a loaded machine. The last flag stops the node from
-/// loading `~/.erlang`.
+/// waiting in dirty schedulers, because busy waiting doubles the boot time on a loaded machine. The last flag stops the
+/// node from loading `~/.erlang`.
 const DEFAULTS: [[&str; 2]; 7] = [
     ["+S", "1:1"],
     ["+SDcpu", "1:1"],
@@ -108,13 +108,14 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
     faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
 }
 
-/// Builds the program and the arguments that precede the option `args`. If an emulator flag appears twice, the later
-/// value wins.
+/// Builds the `erl` command with all its flags, but without the arguments from the option `args`. If an emulator flag
+/// appears twice, the later value wins.
 fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
     let release = release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
     if options.connection != Connection::StandardIo {
-        // Without this flag, newer OTP releases read from and print to their own standard I/O.
+        // Without this flag, newer OTP releases use the node's own standard I/O instead of sending I/O through the
+        // control connection.
         args.push("-peer_detached".into());
     }
     args.extend(release.iter().flat_map(Release::boot_flags));

@@ -36,7 +36,8 @@ pub(crate) struct Executable<'a> {
     pub(crate) build: u128,
 }
 
-/// Rejects the user's launcher arguments if they cannot be honoured.
+/// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that this library cannot
+/// support.
 pub(super) fn check(host: &Host) -> Result<(), String> {
     match host.launcher {
         Launcher::Container(..) => container::check(host),
@@ -67,8 +68,8 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
     set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
 }
 
-/// Builds the request for the local launcher process that starts the relay on `host`. If the launcher creates a host,
-/// such as a container, only `peer` uses that host.
+/// Builds the spawn request for the local launcher process that starts the relay on `host`. If the launcher creates a
+/// host, such as a container, that host belongs to a single peer. The parameter `peer` is that peer's name.
 pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
     // A unique name for a newly created host. It also serves as the host name on the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());

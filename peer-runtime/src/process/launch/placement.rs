@@ -77,7 +77,8 @@ pub(crate) fn may_be_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }
 
-/// Chooses the host of a peer. By default, programs and nodes that depend on this machine stay on this machine.
+/// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if its options depend
+/// on this machine, as `disk` and `exec` do.
 pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     let hosts =

@@ -13,7 +13,7 @@ pub(super) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
     // The keeper searches `PATH` for a name without a directory.
     let is_path = exec.program.parent().is_some_and(|parent| parent != Path::new(""));
     if options.current_dir.is_some() && is_path {
-        // Fails only if the origin's directory no longer exists. Then the execution fails, too.
+        // `absolute` fails only if the origin's working directory no longer exists. In that case, the spawn fails too.
         std::path::absolute(&exec.program).unwrap_or_else(|_| exec.program.clone())
     } else {
         exec.program.clone()

@@ -1,9 +1,9 @@
-//! Prevents the `ssh` process for a jump host from sharing its connection with other sessions, because that connection
-//! closes when this process exits.
+//! Turns off connection sharing in the inner `ssh` process that connects to a jump host. That connection closes when
+//! this process exits, which would break any other session that shared it.
 //!
-//! Command-line options of the outer `ssh` do not reach that inner `ssh`. However, for `ProxyJump` and `ProxyCommand`
-//! the outer `ssh` starts it with `$SHELL -c`. So this executable poses as the shell, adds `ControlMaster=no`, and then
-//! executes the user's real shell.
+//! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for `ProxyJump` and
+//! `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to this executable, which adds
+//! `ControlMaster=no` to the command and then executes the user's real shell.
 
 use std::env;
 use std::ffi::OsString;

@@ -1,4 +1,4 @@
-//! The handshake: the bytes that a caller must send before the origin accepts it as the peer.
+//! The handshake: the bytes that a TCP client must send before the origin accepts it as the peer.
 
 use std::os::fd::OwnedFd;
 
@@ -20,7 +20,7 @@ pub(crate) struct Hello {
     pub(crate) home: u128,
 }
 
-/// A connection whose caller has proved to be the peer.
+/// A TCP connection whose client has proved that it is the peer.
 #[derive(Debug)]
 pub(super) struct Authenticated {
     pub(super) socket: OwnedFd,
@@ -29,7 +29,7 @@ pub(super) struct Authenticated {
     pub(super) hello: Hello,
 }
 
-/// Collects the bytes that one TCP caller has sent so far. They must begin with the magic bytes and a hello message.
+/// Collects the bytes that one TCP client has sent so far. They must begin with the magic bytes and a hello message.
 #[derive(Debug)]
 pub(crate) struct Handshake {
     magic: [u8; MAGIC.len()],
@@ -59,7 +59,7 @@ impl Handshake {
         if self.got < self.magic.len() { self.got += bytes } else { self.stream.filled(bytes) }
     }
 
-    /// Checks the bytes received so far, and accepts or refuses the caller as soon as there are enough of them.
+    /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have arrived.
     pub(crate) fn check(&mut self, token: &[u8; 32]) -> Progress {
         if self.magic[..self.got] != MAGIC[..self.got] {
             return Progress::Refused;

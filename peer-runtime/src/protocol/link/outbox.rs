@@ -1,5 +1,6 @@
-//! The origin's sending end. If nothing is queued, the sending thread writes its frame itself, so that a call wakes no
-//! other thread. The I/O thread writes what the kernel does not accept at once.
+//! The sending half of a control connection in the origin. If nothing is queued, the sending thread writes its frame
+//! directly, which avoids waking another thread. Bytes that the kernel does not accept at once are queued, and the I/O
+//! thread writes them.
 
 use std::io;
 use std::net::Shutdown;
@@ -16,11 +17,11 @@ use tokio::sync::Notify;
 
 use crate::os;
 
-/// How many frames senders may write directly before anything arrives from the peer. Further frames are queued, and the
-/// I/O thread writes them in batches.
+/// How many frames in a row may be written directly without any data arriving from the peer. Further frames are queued,
+/// and the I/O thread writes them in batches.
 const ALONE: usize = 2;
 
-/// How many already written bytes may remain at the start of a short queue before they are removed.
+/// Written bytes are removed from the front of a non-empty queue only when there are more than this many.
 const KEPT: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -28,7 +29,7 @@ pub(crate) struct Outbox {
     state: Mutex<OutboxState>,
     /// Notified when [`Outbox::drive`] has something to do.
     left: Notify,
-    /// The encoder for outgoing frames. Set only if the peer speaks another dialect.
+    /// The encoder that translates outgoing frames. Set only for an Erlang node, which uses a different wire format.
     dialect: OnceLock<Box<dyn Encode>>,
 }
 
@@ -160,7 +161,8 @@ impl Outbox {
                     ready.clear_ready();
                     continue;
                 }
-                // Reset `unheard` when the queue is empty, because a cast gets no reply that would reset it.
+                // Allow direct writes again now that the queue is empty. Otherwise a sender that only casts would never
+                // get them back, because casts get no replies.
                 state.unheard = 0;
                 state.sent = 0;
                 buffers::clear(&mut state.queue);

@@ -1,4 +1,4 @@
-//! Callers on a TCP port whose handshake is not finished.
+//! TCP connections whose handshake has not finished yet.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -10,11 +10,12 @@ use tokio::net::TcpStream;
 
 use super::handshake::{Authenticated, Handshake, Progress};
 
-/// How long a TCP caller has, after it connects, to prove that it is the peer.
+/// How long a TCP client has, after it connects, to prove that it is the peer.
 const PROOF: Duration = Duration::from_secs(5);
 
-/// The maximum number of concurrent handshakes. Further callers wait in the kernel's backlog. The peer sends its hello
-/// as soon as it connects, so only silent strangers occupy a slot for long, each for at most [`PROOF`].
+/// The maximum number of concurrent handshakes. Further clients wait in the kernel's backlog. The real peer sends its
+/// hello as soon as it connects. Only an unrelated client that stays silent takes long, and it is dropped after
+/// [`PROOF`].
 const MOST: usize = 16;
 
 /// The set of unfinished handshakes. Dropping the set closes their connections.

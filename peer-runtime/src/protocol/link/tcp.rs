@@ -18,10 +18,10 @@ use super::pending::PendingHandshakes;
 use crate::api::options::Connection;
 use crate::os;
 
-/// How long `accept` may keep failing for a waiting caller before the origin gives up on the peer.
+/// How long `accept` may keep failing while a connection is pending, before the origin gives up on the peer.
 const ACCEPT: Duration = Duration::from_secs(2);
 
-/// The listen backlog. It is large because a caller that finds the backlog full retries only after a second.
+/// The listen backlog. It is large because a client that finds the backlog full retries only after a second.
 const QUEUE: i32 = 4096;
 
 /// A TCP port on which the origin waits for one peer.
@@ -33,7 +33,7 @@ pub(crate) struct Listener {
     pub(crate) heartbeat: bool,
 }
 
-/// The connection of the peer, with what it has sent so far.
+/// The peer's accepted connection, with the data that the peer has sent so far.
 #[derive(Debug)]
 pub(crate) struct Caller {
     pub(crate) reader: Reader,
@@ -63,11 +63,11 @@ impl Listener {
         }))
     }
 
-    /// Waits for the caller that proves with `token` that it is the peer. Several handshakes run concurrently.
+    /// Waits for a client that proves with `token` that it is the peer. Several handshakes run concurrently.
     pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Caller, AcceptError> {
         let mut pending = PendingHandshakes::default();
         let mut pause = None;
-        // The deadline for giving up. It is set while callers are waiting but `accept` keeps failing.
+        // The deadline for giving up. It is set while connections are pending but `accept` keeps failing.
         let mut failing: Option<Deadline> = None;
         loop {
             let next = async {
@@ -87,7 +87,8 @@ impl Listener {
                         // This process is most likely out of file descriptors. Pause, so that it has time to close
                         // some.
                         pause = Some(ACCEPT_AGAIN);
-                        // Without a free descriptor, `accept` fails even if no caller waits.
+                        // Count the failure only if a connection is pending. Without a free descriptor, `accept` fails
+                        // even if there is none.
                         failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
                         if failing.is_some_and(|until| until.left().is_zero()) {
                             return Err(AcceptError { error, _socket: None });
@@ -126,7 +127,7 @@ impl Listener {
 
     fn has_caller(&self) -> bool {
         let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
-        // If `poll` fails, assume that a caller is waiting.
+        // If `poll` fails, assume that a connection is pending.
         !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
     }
 }
@@ -151,8 +152,8 @@ impl Drop for Listener {
     }
 }
 
-/// The error when the origin cannot accept the peer's connection. The error keeps the connection open, because
-/// otherwise the peer would appear to have exited.
+/// The error for a peer's connection that the origin cannot accept. This value keeps the socket open, because a closed
+/// connection would make it look as if the peer had exited.
 #[derive(Debug)]
 pub(crate) struct AcceptError {
     pub(crate) error: io::Error,

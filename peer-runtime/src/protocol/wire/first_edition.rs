@@ -1,8 +1,11 @@
-//! The variant of protocol 1 that servers built with release 3ac98b1 speak.
+//! Compatibility with servers that were built with commit 3ac98b1 of this library. They speak an older variant of
+//! protocol version 1.
 //!
-//! These servers expect a boot specification with one field fewer, include the backtrace in their panic messages, and
-//! know no message after `ToPeer::Barrier`. The origin sends the first message, so it has to recognise such a server by
-//! its executable.
+//! The variant differs in three ways. The boot specification has one field fewer, panic messages include the backtrace,
+//! and no message after `ToPeer::Barrier` exists.
+//!
+//! The variant cannot be negotiated, because the origin sends the first message. The origin therefore recognises such a
+//! server by inspecting its executable.
 
 use std::path::Path;
 

@@ -59,7 +59,8 @@ pub(crate) enum ProcessRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Spawn {
     pub(crate) tag: ProcessTag,
-    /// The socket that reserves the peer's name until the peer and all its descendants have exited.
+    /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and all its descendants
+    /// have exited.
     pub(crate) name: Option<Vec<u8>>,
     pub(crate) program: Vec<u8>,
     /// All arguments, including argument 0.
@@ -69,13 +70,14 @@ pub(crate) struct Spawn {
     pub(crate) env: Vec<CString>,
     /// The umask of the origin, if it is known.
     pub(crate) umask: Option<u32>,
-    /// The user chose the directory, so it is an error if the process cannot enter it.
+    /// Whether the spawn fails if the process cannot enter its working directory. This is true if the user chose the
+    /// directory.
     pub(crate) directory_matters: bool,
-    /// Whether this is a guard process, which removes external resources that it has created when it receives SIGTERM.
-    /// The keeper lets a guard finish before the keeper exits.
+    /// Whether this is a guard process. A guard creates an external resource, such as a container, and removes it on
+    /// SIGTERM. The keeper waits for its guards before it exits.
     pub(crate) is_guard: bool,
-    /// Whether the keeper stops the process right after the spawn, so that the origin can start tracing it before
-    /// resuming it.
+    /// Whether the keeper sends SIGSTOP to the process right after the spawn. The origin can then attach with ptrace
+    /// before it resumes the process.
     pub(crate) is_held: bool,
     /// The paths of the namespaces that the process joins.
     pub(crate) namespaces: Vec<String>,

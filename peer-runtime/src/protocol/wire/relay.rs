@@ -49,23 +49,23 @@ pub(crate) struct PipeId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Pipe {
     Input,
-    /// The frames of a node.
+    /// The pipe that carries a node's protocol frames.
     Frames,
     Console,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ToRelay {
-    /// The first message. It carries the origin's working directory, in which processes run if it also exists on the
-    /// host.
+    /// The first message. It carries the origin's working directory. If that path also exists on the host, processes
+    /// run there.
     Enter(OsString),
     /// A test has ended. The relay removes the test's directory on the host, or keeps it permanently if `keeps` is set.
     Clear {
         directory: OsString,
         keeps: bool,
     },
-    /// Creates a file on the host, without overwriting an existing file. The content arrives on the input pipe of the
-    /// pseudo-process `number`. Answered with `Written`.
+    /// Creates a file on the host, without overwriting an existing file. The content is sent like the standard input of
+    /// a process, with `number` in place of the process id. Answered with `Written`.
     File {
         number: u64,
         path: OsString,
@@ -161,7 +161,7 @@ pub(crate) struct Network {
     pub(crate) host: String,
     /// Identifies the network namespace. It is equal for all processes that share a loopback interface.
     pub(crate) namespace: String,
-    /// The address that the user has set on the host.
+    /// The address that the user has set with `PEER_IP` on the host.
     pub(crate) chosen: Option<IpAddr>,
     /// The address at which `ssh` has reached the host.
     pub(crate) ssh: Option<IpAddr>,

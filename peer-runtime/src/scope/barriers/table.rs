@@ -9,7 +9,8 @@ use tokio::task::AbortHandle;
 /// The maximum number of participants that may wait at the barriers of one scope.
 const ROOM: usize = 65_536;
 
-/// The verdicts for waiting participants. The caller delivers them after it has released its locks.
+/// The outcomes to deliver to waiting participants, each with its callback. The caller delivers them after it has
+/// released its locks.
 pub(super) type Answers = Vec<(AnswerFn, Verdict)>;
 
 /// The barriers of a scope that have at least one waiting participant.
@@ -80,8 +81,8 @@ impl Meeting {
 }
 
 impl Table {
-    /// Records the arrival `one`. `nodes` lists all participating nodes. Returns the verdicts to deliver, which are
-    /// empty while the barrier is incomplete.
+    /// Records that the participant `one` has arrived at the barrier `name`. `nodes` lists all participating nodes.
+    /// Returns the outcomes to deliver, or an empty list while the barrier is still waiting.
     pub(super) fn arrive(&mut self, name: &str, members: Members, one: Waiting, nodes: &[&str]) -> Answers {
         if let Some(refused) = self.refusal(&one.who, name, members) {
             return vec![(one.answer, Verdict::Broken(refused))];
@@ -148,7 +149,7 @@ impl Table {
         self.meetings.retain(|(_, meeting)| !meeting.waiting.is_empty());
     }
 
-    /// Removes the barrier at which this arrival waits.
+    /// Removes and returns the barrier `name`, if the participant `who` is still waiting there with the arrival `id`.
     pub(super) fn take_with(&mut self, name: &str, who: &Who, id: u64) -> Option<Meeting> {
         let at = self.find(name).ok()?;
         let waits = self.meetings[at].1.waiting.iter().any(|waiting| waiting.id == id && waiting.who == *who);

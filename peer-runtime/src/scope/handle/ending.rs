@@ -18,8 +18,9 @@ use crate::process::host::HostLease;
 const SCOPE_END: Duration = Duration::from_secs(10);
 
 impl Scope {
-    /// Removes the scope's directory if the test `passed`, and returns its path if it is kept. Call this after the
-    /// peers have ended. The directory is never removed while surviving peers need it.
+    /// Removes the scope's directory if the test has passed. Returns the path if the directory is kept instead. The
+    /// directory is never removed while a peer that outlives the scope needs it. Call this after the linked peers have
+    /// ended.
     pub(crate) fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         let own = &self.0.resources.priv_dir;
         if !self.is_needed() {
@@ -31,7 +32,8 @@ impl Scope {
         Ok(own.made().filter(|_| own.is_kept()))
     }
 
-    /// Returns whether a peer that survives the scope is still running or can be restarted.
+    /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
+    /// still running or can be restarted.
     pub(crate) fn is_needed(&self) -> bool {
         self.0.peers.survivors().iter().any(|peer| peer.is_held || !peer.current.life.is_down())
     }
@@ -46,7 +48,8 @@ impl Scope {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let leases = self.0.peers.host_leases();
-        // If no peer ran on another host, `plan` would only choose a directory name that is never used.
+        // The local path is needed only to find the directories on other hosts. Without such hosts, do not make `plan`
+        // choose a path.
         let here = if leases.is_empty() { None } else { own.plan() };
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> =
@@ -54,7 +57,7 @@ impl Scope {
         Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
     }
 
-    /// Waits until all linked peers that have begun to exit are gone, so that the scope's incidents are complete.
+    /// Waits until all linked peers that have begun to exit are gone, so that all their crashes are recorded.
     pub(crate) async fn finish_crashes(&self) {
         for peer in self.0.peers.ending().await {
             peer.life.wait_gone().await;
@@ -69,8 +72,9 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        // Query the peers before taking the time. A peer that is already down is not queried, so its exit must not be
-        // dated after `since`.
+        // Ask which peers are exiting first, and only then read the clock. The query skips peers that are already down.
+        // In the other order, such a peer could exit after `since`, and its crash would be blamed on the end of the
+        // scope.
         let (ending, since) = (self.0.peers.ending(), Instant::now());
         let ending = tokio::select! {
             biased;
@@ -81,7 +85,8 @@ impl Scope {
                 Vec::new()
             }
         };
-        // The end of the scope also does not cause the crash of a peer that survives the scope.
+        // Peers that outlive the scope are not stopped here, so the end of the scope cannot explain their crashes
+        // either.
         let innocent = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
         self.0.incidents.end(since, innocent.map(|peer| Arc::clone(&peer.identity.name)).collect());
         // If the scope is ended more than once, the first reason is kept.

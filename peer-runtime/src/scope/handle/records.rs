@@ -1,4 +1,4 @@
-//! The records of a scope, and the queries that the report of its test makes.
+//! The data that a scope records for its test's report, and the methods that read this data.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,12 +19,12 @@ use crate::scope::panics::Panics;
 use crate::scope::printed_panics::PrintedPanic;
 use crate::util::bounded_log::BoundedLog;
 
-/// How many bytes of comments a test keeps.
+/// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
 const COMMENTS: usize = 1 << 20;
 /// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The oldest are dropped first.
 const BANDS: usize = 2_000;
 
-/// The name and the content of a file for the bundle.
+/// The name and the content of a file for the bundle, which is the set of diagnostic files that a failed test leaves.
 pub(crate) type Attachment = (String, Arc<[u8]>);
 
 /// What a scope records only for the report of its test.
@@ -144,8 +144,8 @@ impl Scope {
         self.0.records.panics.add(record, is_printed) && !is_printed
     }
 
-    /// Returns the output of the peers of this scope and of `others`, and this scope's own panics, sorted by time.
-    /// After a call with `last` set, further panics are printed instead of recorded.
+    /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
+    /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
     pub(crate) fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.records.panics.take(last));

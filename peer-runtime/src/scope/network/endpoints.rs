@@ -17,7 +17,7 @@ use crate::scope::nodes::Nodes;
 /// ```
 #[diagnostic::on_unimplemented(note = "pass `&nodes[0]`, `&nodes[1..]`, `[&a, &b]`, or an `Endpoint`")]
 pub trait Endpoints {
-    /// Returns, for each member, its name in error messages and its endpoint, if it has one.
+    /// Returns one entry per member of this side: its name for error messages, and its endpoint if it is in a network.
     #[doc(hidden)]
     fn __endpoints(&self) -> Vec<(String, Option<Endpoint>)>;
 }

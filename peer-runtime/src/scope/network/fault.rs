@@ -61,7 +61,8 @@ impl Operation {
         }
     }
 
-    /// Validates the sides, and returns the hosts of each side.
+    /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns the simulated hosts
+    /// of each side.
     pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
         let mut all: Vec<Hosts> = Vec::new();
         for side in sides {
@@ -92,7 +93,8 @@ impl Operation {
         sides.iter().map(names).collect::<Vec<_>>().join(between)
     }
 
-    /// Injects the fault `rule`. Reports show it as a band labelled `text` over the peers on `hosts`.
+    /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled `text`, across the peers
+    /// on `hosts`.
     pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
         let Self { name, scope, session } = self;
         let number = session.inject(name, rule, (text, hosts), move |band| scope.add_band(band)).await?;

@@ -12,8 +12,9 @@ use crate::net::switched::rule::{Effect, Rule};
 ///
 /// Needs the feature `faults`.
 ///
-/// Each property applies separately to each direction of each pair of endpoints. If two faults set the same property
-/// for a frame, the newer fault wins. An invalid value fails with `is_bad_option`, and changes nothing.
+/// Each effect, such as a delay or a loss rate, applies separately to each direction between each pair of endpoints. If
+/// two faults set the same effect for a frame, the newer fault wins. An invalid value fails with `is_bad_option`, and
+/// changes nothing.
 ///
 /// ```no_run
 /// # use peer::prelude::*;

@@ -17,13 +17,15 @@ use crate::origin::Peer;
 use crate::scope::current;
 use crate::scope::handle::Scope;
 
-/// The network of a test or a group that has the `network` argument. Requires Linux and the `faults` feature.
+/// The virtual network of a test or a group that is declared with the `network` argument. Requires Linux and the
+/// `faults` feature.
 ///
 /// Each peer has its own address and ports. The test reaches the peers with ordinary clients, regardless of cuts
 /// between the peers. Faults never affect calls, messages or barriers. Faults accumulate, persist across restarts, and
 /// end with their test.
 ///
-/// A method fails with `is_bad_option`, and changes nothing, if a side is empty or has a node of another network.
+/// Many methods take *sides*, which are the sets of nodes that a fault affects. Such a method fails with
+/// `is_bad_option`, and changes nothing, if a side is empty or contains a node of another network.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -44,8 +46,8 @@ pub struct Net {
 }
 
 impl Net {
-    /// Creates a network for the current scope. Peers that the scope starts afterwards join this network. Use it in
-    /// programs, and in tests that can also run without a network.
+    /// Creates a network for the current scope. Peers that the scope starts afterwards join this network. Use this
+    /// function outside tests, and in tests that can also run without a network.
     ///
     /// A child process can reach the nodes only if it is started by this thread, or by a thread that this thread starts
     /// later. Other processes need [`forward`](Self::forward).
@@ -74,7 +76,8 @@ impl Net {
         Some(Self { session: scope.network().session().ok()??, scope })
     }
 
-    /// Begins an operation. If a test uses its group's handle, the operation runs on behalf of that test.
+    /// Creates the context for one method call. If a test uses its group's `Net`, the call is attributed to the test
+    /// instead of the group.
     fn operation(&self, name: &'static str) -> Operation {
         let current = Self::current().filter(|current| current.client() == self.client());
         let Self { scope, session } = current.unwrap_or_else(|| self.clone());
@@ -182,7 +185,8 @@ impl Net {
     /// Ends all faults that this test injected. In a shared network, faults injected by the group's hooks or by other
     /// tests remain.
     ///
-    /// An open TCP connection resumes at its next retransmission, which can be as far away as the cut was long.
+    /// An open TCP connection resumes only at its next retransmission. Because TCP backs off, that can take as long as
+    /// the cut lasted.
     pub async fn heal(&self) -> Result<(), Error> {
         self.operation("heal").session.heal(None).await
     }

@@ -1,4 +1,5 @@
-//! The process on this machine that connects to a host: `ssh`, or the guard of a container, a pod or a job.
+//! The launcher, which is the local process that connects to a host. It is either a command such as `ssh`, or a
+//! *guard*. A guard is a script that creates a container, pod or job, and removes it on SIGTERM.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -48,7 +49,7 @@ impl LauncherProcess {
         self.process.pid
     }
 
-    /// Kills the launcher, or makes a guard remove its host.
+    /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
     pub(super) fn end(&self) {
         if self.is_guard { self.process.signal(self.pid(), Signal::Term) } else { self.process.kill() }
     }
@@ -57,7 +58,8 @@ impl LauncherProcess {
         io_thread::within(Deadline::after(limit), self.process.ended()).await
     }
 
-    /// Ends the launcher, and waits up to `limit` for its descendants to exit and for its remaining output.
+    /// Ends the launcher. Then waits up to `limit` until its descendants have exited and its remaining output has been
+    /// read.
     pub(super) async fn finish(&self, limit: Duration) {
         self.end();
         let gone = async {
@@ -68,8 +70,8 @@ impl LauncherProcess {
         self.stop_listening();
     }
 
-    /// Stops reading the launcher's standard error. After this, a guard that fails to remove its host reports that on
-    /// this process's standard error.
+    /// Stops reading the launcher's standard error. If a guard later fails to remove its host, it prints the error on
+    /// this process's standard error instead.
     pub(super) fn stop_listening(&self) {
         self.listening.abort();
     }

@@ -19,7 +19,8 @@ use crate::os::processes;
 use crate::os::secure_dir;
 use crate::resources;
 
-/// How long a portable copy is kept after its last use, because a test may still be running it in a container.
+/// How long a portable copy is kept after its last use. It cannot be removed at once, because a container of another
+/// test may still be running it.
 const COPY_KEPT: Duration = Duration::from_secs(60 * 60);
 
 /// The permissions of the copy. It is readable and executable for everyone, because a container may run as any user.

@@ -27,8 +27,8 @@ struct CopiedProgram {
 }
 
 impl Programs {
-    /// Copies the request's program into the relay's directory, unless it was copied before, and points the request at
-    /// the copy. `number` is an unused id for the file transfer.
+    /// Copies the executable of `request` into the relay's directory, unless it was copied before. Then changes
+    /// `request` to run the copy. `number` is an unused id for the file transfer.
     pub(super) async fn copy(
         &self,
         request: &mut SpawnRequest,
@@ -75,9 +75,9 @@ impl Programs {
     }
 }
 
-/// Makes a program load its libraries from `folder`. A node gets the path in an environment variable, which it hides
-/// from its children. Other programs would pass the variable on, so they are started through the loader with
-/// `--library-path`.
+/// Makes the new process load its shared libraries from `folder`. A node gets the path in `LD_LIBRARY_PATH`, and hides
+/// that setting from its children. Any other executable would pass the variable on to its children, so it is started
+/// through the dynamic loader with `--library-path` instead.
 fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
     let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
     if request.args.iter().any(|arg| arg == MAIN) {

@@ -103,8 +103,8 @@ pub(crate) async fn spawn_beside(options: &Arc<StartOptions>, request: SpawnRequ
     }
 }
 
-/// Closes all connections cleanly and waits a limited time for them, so that the relays remove their directories. Runs
-/// when this process exits.
+/// Closes all connections cleanly, which makes the relays remove their directories. Waits a limited time for the
+/// launchers to exit. Runs when this process exits.
 pub(crate) extern "C" fn leave_all() {
     // Do nothing in a forked child, because the connections belong to its parent.
     if OWNER.load(Ordering::Relaxed) != std::process::id() {
@@ -120,7 +120,8 @@ pub(crate) extern "C" fn leave_all() {
     }
 }
 
-/// A peer's use of another host, which lasts from the peer's start until its test ends.
+/// Records that a peer uses another host, so that the host can be cleaned up. The lease lasts from the peer's start
+/// until its test ends.
 #[derive(Clone, Debug)]
 pub(crate) struct HostLease {
     key: Key,
@@ -155,7 +156,7 @@ impl HostLease {
     }
 }
 
-// For the end of a test's scope.
+// Methods that are used when a test's scope ends.
 #[cfg(feature = "test")]
 impl HostLease {
     pub(crate) fn has_own_dir(&self) -> bool {

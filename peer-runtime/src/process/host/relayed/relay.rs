@@ -153,7 +153,8 @@ impl Relay {
             ToRelay::Process { process: id, request } => {
                 let Some(process) = self.processes.lock().get(&id).cloned() else { return };
                 match request {
-                    // Ignore this request, because the relay itself resumes the processes that it spawned stopped.
+                    // Ignore this request. If a process was stopped at its spawn for tracing, the relay resumes it
+                    // without being asked.
                     ProcessRequest::Release => {}
                     ProcessRequest::Examine(look) => {
                         let (condition, tracing_remark) = (process.condition(look), process.tracing_remark());
@@ -220,7 +221,8 @@ impl Relay {
         }
         let leaked = process.gone().await;
         self.processes.lock().remove(&id);
-        // Flush all output before reporting the final event. This send fails if all output has already been forwarded.
+        // Tell the forwarding tasks to send the remaining output, which must precede the `Gone` event. This send fails
+        // if those tasks have already finished.
         let _ = ended.send(true);
         for output in outputs.into_iter().flatten() {
             let _ = output.await; // A task that panicked has nothing more to send.

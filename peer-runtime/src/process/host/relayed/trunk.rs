@@ -53,8 +53,8 @@ impl Trunk {
 
     fn send<M: Serialize>(&self, message: &Relayed<M>, payload: &[u8]) {
         let mut frame = Vec::new();
-        // Only a spawn request with arguments that the kernel would also reject can exceed the frame limit. Pipe data
-        // is sent in smaller chunks.
+        // An oversized frame is dropped. This can happen only for a spawn request whose arguments the kernel would
+        // reject anyway. Pipe data is sent in chunks that always fit.
         if message::append(&mut frame, LIMIT, message, payload).is_ok() {
             // If the connection is closed, the frame is dropped here and `receive` reports the loss.
             self.outbox.send(&frame);
@@ -76,7 +76,7 @@ impl Trunk {
         data
     }
 
-    /// Acknowledges `bytes` consumed bytes of `pipe`, which allows the other side to send that many more.
+    /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then send that many more.
     pub(super) fn taken(&self, pipe: PipeId, bytes: usize) {
         let taken = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `CHUNK`.
         self.send(&Relayed::<()>::Taken(pipe, taken), &[]);

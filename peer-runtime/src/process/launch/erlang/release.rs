@@ -11,7 +11,8 @@ use peer_node::term::{Atom, Term};
 use super::variables::variable;
 use crate::api::options::EnvValue;
 
-/// The release's flags that are dropped, because the test itself names, connects and supervises the node.
+/// The `erl` flags that are removed from a release's configuration, because the test itself names, connects and
+/// supervises the node.
 const REPLACED: [&str; 15] = [
     "-name",
     "-sname",
@@ -127,8 +128,9 @@ impl Release {
         self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
     }
 
-    /// Builds the node's `vm.args` from the flags of `env.sh` in `all`, followed by the release's `vm.args`. Omits the
-    /// [`REPLACED`] flags, and the application parameters that `given` already sets.
+    /// Builds the content of the node's `vm.args`. It consists of `all`, the flags from `env.sh`, followed by the
+    /// release's own `vm.args`. Omits the [`REPLACED`] flags, and any application parameter that the user's flags in
+    /// `given` already set.
     pub(crate) fn vm_args(
         &self,
         mut all: Vec<Flag>,

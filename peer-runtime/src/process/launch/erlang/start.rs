@@ -1,7 +1,7 @@
 //! The values that differ for each start of an Erlang node, and the command line built from them.
 //!
-//! `post_process_args` runs only once, before these values are known. The flags for them are therefore inserted into
-//! the arguments that it returned.
+//! The user's `post_process_args` runs only once, before these values are known. The per-start flags are therefore
+//! inserted afterwards, into the arguments that `post_process_args` returned.
 
 use std::ffi::{OsStr, OsString};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -36,7 +36,7 @@ pub(crate) struct Start {
 pub(crate) enum Origin {
     /// The origin's TCP addresses, which all have the same port.
     Tcp(Vec<SocketAddr>),
-    /// The encoded pid of the control process.
+    /// The encoded Erlang pid of the process in the origin that controls the node.
     Process(String),
 }
 
@@ -58,8 +58,9 @@ pub(crate) struct Name {
     /// The node name, as `name` or `name@host`.
     pub(crate) text: String,
     pub(crate) is_long: bool,
-    /// Whether to add a flag that binds the node to loopback, unless the user's flags choose an interface. A flag is
-    /// needed because a node on another machine cannot read a local configuration file.
+    /// Whether to add an `erl` flag that binds the node to loopback, unless the user's flags choose an interface. This
+    /// is for a node on another machine, which cannot read the configuration file that local nodes use for this
+    /// setting.
     pub(crate) needs_loopback_flag: bool,
 }
 
@@ -95,8 +96,8 @@ impl Start {
         let mut all = Vec::new();
         let mut add = |words: &[&dyn AsRef<OsStr>]| all.extend(words.iter().map(|word| word.as_ref().to_owned()));
         let (cluster, release) = (self.cluster.as_ref(), &self.release);
-        // Set the user's `HOME` with `-env`. `erl` looks for the cookie in the `HOME` that it was started with, before
-        // `-env` takes effect.
+        // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's `HOME` with `-env`,
+        // which takes effect only after `erl` has read the cookie.
         if let Some(home) = cluster.and_then(|cluster| cluster.home.as_ref()) {
             add(&[&"-env", &"HOME", home]);
         }

@@ -22,7 +22,8 @@ pub(super) fn check(host: &Host) -> Result<(), String> {
 pub(super) fn args(host: &Host, image: &OsStr, folder: &Path, name: &str, peer: &str) -> Vec<OsString> {
     let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"].map(Into::into).into();
     args.extend([format!("--label=peer={peer}").into(), format!("--name={name}").into()]);
-    // Do not set a host name if the container shares another container's, because the engine would reject it.
+    // Do not set a host name if the container shares its network or host name with another container, because Docker or
+    // Podman would reject it.
     let joins = flags::values(host, &["--network", "--net"]).iter().any(|network| network.starts_with("container:"));
     if !joins && !flags::has(host, &["--uts", "--pod"]) {
         // Use the container's name as its host name, since container networks resolve container names. A host name is
