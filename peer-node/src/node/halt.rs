@@ -2,13 +2,14 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::os;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN};
 use rustix::process::Signal;
-use tokio::sync::Semaphore;
+use tokio::sync::Notify;
 
 use super::descriptors;
 use super::runtime::{self, NodeRuntime};
@@ -48,8 +49,10 @@ static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: Aft
 /// snapshot of the main thread, which is used to tell whether main has blocked since the report.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
-/// This semaphore is closed to tell main that it must end the process.
-static STOPPING: Semaphore = Semaphore::const_new(0);
+/// Whether a graceful stop has begun, and the signal for the tasks that wait for it. A closed semaphore would be shorter,
+/// but reports would suspect those tasks of waiting for a lost permit.
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+static STOPPING: Notify = Notify::const_new();
 
 fn plan(change: impl FnOnce(&mut Plan)) {
     change(&mut PLAN.lock());
@@ -175,8 +178,11 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
     plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
-        // The semaphore has no permits, so `acquire` returns only when a graceful stop closes the semaphore.
-        let _ = STOPPING.acquire().await;
+        // This future receives `notify_waiters` from its creation on, so no stop is missed after the check.
+        let stopped = STOPPING.notified();
+        if !IS_STOPPING.load(Ordering::SeqCst) {
+            stopped.await;
+        }
     }
 }
 
@@ -194,7 +200,10 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     }
     let after_hooks = PLAN.lock().after_hooks;
     match after_hooks {
-        AfterHooks::LeaveToMain => STOPPING.close(),
+        AfterHooks::LeaveToMain => {
+            IS_STOPPING.store(true, Ordering::SeqCst);
+            STOPPING.notify_waiters();
+        }
         AfterHooks::Terminate if !has_hooks => {
             node.out.flush();
             // This cannot fail, because a process may always signal itself.

@@ -5,6 +5,7 @@
 /// The mark is stored in the thread's timer slack, a Linux attribute that new threads inherit. A marked thread's slack
 /// is 1 ns longer than the main thread's, which does not delay any timer noticeably.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux can mark a thread"))]
 pub(crate) struct Mark(std::num::NonZeroU64);
 
 #[cfg(target_os = "linux")]

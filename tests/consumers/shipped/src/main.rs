@@ -22,8 +22,8 @@ fn meet() -> peer_node::Result {
 }
 
 #[remote]
-async fn wait_for_ever() -> peer_node::Result<u32> {
-    Ok(peer_node::mailbox("empty").recv_within(peer_node::UNLIMITED).await?) // waits here
+async fn wait_for_stop() {
+    peer_node::stopping().await; // waits here
 }
 
 #[remote]

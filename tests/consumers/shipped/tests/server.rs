@@ -62,7 +62,7 @@ fn without_a_test_a_barrier_fails_at_once() {
 #[ignore = "fails on purpose; the next test runs it"]
 async fn hangs() -> peer::Result {
     let server = ct_peer!({ exec: SERVER }).await?;
-    let _: u32 = server.apply("shipped", "wait_for_ever", ()).timeout(Duration::from_secs(2)).await?;
+    let () = server.apply("shipped", "wait_for_stop", ()).timeout(Duration::from_secs(2)).await?;
     Ok(())
 }
 
@@ -73,4 +73,5 @@ fn a_report_says_where_its_async_function_waits() {
     let output = hangs.args(["--ignored", "--exact", "hangs"]).env("PEER_DUMP_DIR", dumps).output().expect("it runs");
     let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(!output.status.success() && report.contains(&line("// waits here")), "{report}");
+    assert!(!report.contains("permit"), "the wait for a stop is no wait for a permit: {report}");
 }
