@@ -98,8 +98,10 @@ fn a_test_that_waits_for_other_runs_says_so() {
     let holder = own_with(Some(&slots), &["without_one::awaits"]);
     holder.hangs(1);
     let (mut own, mut stock) = (own_with(Some(&slots), &tests), stock_with(Some(&slots), &tests));
-    own.says("test hanging::passes has been waiting for 10s for 1 of the 1 slots that all runs of this user share");
-    stock.says("[peer] test hanging::passes has been waiting for 10s for 1 of the 1 slots");
+    own.says(
+        "test hanging::passes has been waiting for 10s for 1 of the 1 node slots that all runs of this user share",
+    );
+    stock.says("[peer] test hanging::passes has been waiting for 10s for 1 of the 1 node slots");
     holder.interrupt();
     holder.ended();
     own.ended().passed().says(&["test hanging::passes ... ok"]);
