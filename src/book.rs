@@ -49,6 +49,7 @@ macro_rules! macros {
 
 macros! {
     remote
+    node_remote
     peer_test
     peer_group
     init_per_group

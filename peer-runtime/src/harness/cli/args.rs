@@ -159,7 +159,7 @@ fn adapt(flag: Arg) -> Arg {
         "test_threads" => flag
             .value_name("N")
             .value_parser(number(1..=u32::MAX).map(|threads| threads as usize))
-            .help("Run at most N nodes at once in this test run [default: the value of --jobs]"),
+            .help("Run at most N nodes at once in this run [default: --jobs]"),
         "logfile" => flag
             .value_parser(PathBufValueParser::new().map(|path| path.display().to_string()))
             .help("Write the report to PATH, not to standard output"),
