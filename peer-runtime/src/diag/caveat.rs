@@ -40,10 +40,10 @@ pub(crate) enum Doubt {
     NothingSynced,
     /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
     FileOutside { node: String, path: PathBuf },
-    /// A power loss left a file alone, since the node writes it synchronously.
+    /// A power loss did not affect a file, because the node opened that file for synchronous writes.
     ExemptFile { node: String, path: PathBuf },
-    /// A restart passed a changed file in the option `files`. The file was not copied, because `files` never
-    /// overwrites.
+    /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
+    /// copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
     /// A node did not stop when asked, and was killed with SIGKILL.
     Killed { node: String, why: Escalation },

@@ -41,7 +41,8 @@ pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
 
-/// Records that a test has failed or panicked. If the run then fails, this test is a known reason.
+/// Records that a test has failed or panicked. If the run then fails, the exit handler attributes the failure to this
+/// test, and does not suspect the plain tests that showed no sign of failure.
 pub(super) fn test_failed() {
     HAS_FAILED_TEST.store(true, Ordering::SeqCst);
 }
@@ -70,7 +71,8 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
 
 fn conclude(status: c_int) {
     let seems_failed = HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
-    // The portable back end does not receive the exit status, so it relies on the recorded test failures.
+    // Only the Linux back end passes the real exit status to the exit handler. With the portable back end, rely on the
+    // recorded test failures instead.
     let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);

@@ -15,7 +15,8 @@ use crate::scope::{Scope, Show};
 /// reader cannot block a test.
 const OUTPUT_QUEUE: usize = 16 << 20;
 
-/// Whether a unit is a test or a hook. A result is reported for a hook only if the hook did not pass.
+/// Whether a *unit*, which is anything that the harness runs and reports, is a test or a hook. A result is reported for
+/// a hook only if the hook did not pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnitKind {
     Test,
@@ -155,8 +156,8 @@ pub(crate) enum Event {
     UnitFinished(Box<Finished>),
     /// The last event of a run.
     RunFinished(Summary),
-    /// A test has called `exit`. `running` names the tests and hooks that were running at that time. When the reports
-    /// are written, the reporter signals this by sending on `printed` or by dropping it.
+    /// A test has called `exit`. `running` names the tests and hooks that were running at that time. Once the reporter
+    /// has written the reports, it wakes the exiting thread by sending on `printed` or by dropping that sender.
     ProcessExits { running: Vec<String>, printed: mpsc::SyncSender<()> },
 }
 

@@ -88,8 +88,10 @@ pub(super) fn watch() {
     }
 }
 
-/// Called when a test fails. A test may have used a shared server only through its port, and then has no scope yet.
-/// This function creates the scope in that case.
+/// Called when a test fails. Reads the pending output of the test's peers, and waits briefly for exiting peers.
+///
+/// A test that has used a shared server only through its port has not called this crate, and so has no scope yet. This
+/// function creates the scope in that case, so that the test gets a report.
 fn settle() {
     if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
@@ -103,13 +105,13 @@ fn panicked(record: &Record) -> bool {
     let (message, location) = (record.message.clone(), Some(record.location.clone()));
     let problem = Problem::Panicked(PanicProblem { message, at: Some(SystemTime::now()), location, recorded: None });
     let is_test = with_test(|test| test.panicked(problem)).is_some();
-    // Ignore panics on the threads of a `#[peer_test]`, because such a test reports its own verdict. Those threads are
-    // recognized by having entered a scope.
+    // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its threads can be
+    // recognized because they have entered a scope.
     if is_test || !scope::has_entered() && matches!(thread::role(), Role::Test(_)) {
         ending::test_failed();
     }
-    // If a linked peer has crashed, print the crash now. The report of a `#[peer_test]` comes only after the panic
-    // message, and a long backtrace may lie in between.
+    // If a linked peer of a `#[peer_test]` has crashed, print the crash now, before the panic message. The test's
+    // report also shows the crash, but only after the panic message and a possibly long backtrace.
     if !is_test && let Some(crash) = scope::unknown_crash() {
         report::print_captured(&crash.to_string());
     }

@@ -48,16 +48,16 @@ pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     let own = name::own_path();
     let Some(package) = setting::text("CARGO_PKG_NAME") else { return Some(directly(test, ignored)) };
     match cargo::build_of_test(&own) {
-        // `CARGO_PKG_NAME` names a different package. So another test started this executable, which inherited that
-        // test's environment.
+        // `CARGO_PKG_NAME` names a different package than the one that contains this executable. So a test of that
+        // package started this executable, and the variable was inherited from that test.
         Some(build) if build.package != package => Some(directly(test, ignored)),
         Some(build) if runner::is_nextest() => {
             Some(by_nextest(&build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
         }
         Some(build) => Some(by_cargo(&build, test, ignored)),
-        // The build is unknown. Either `cargo run` started this executable, or this process has run out of file
-        // descriptors, or this is a doctest. A doctest gets no command. It is recognized by an executable outside
-        // cargo's profile directories.
+        // The cargo flags that select this executable are unknown. Either `cargo run` started it, or this process has
+        // run out of file descriptors, or it is a doctest. Return no command for a doctest, which can be recognized
+        // because its executable is outside cargo's profile directories.
         None => (!runner::is_nextest() && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored)),
     }
 }

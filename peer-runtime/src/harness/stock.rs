@@ -45,7 +45,8 @@ pub fn run_test(module: &str, name: &str) {
     let plan = Branch::suite(&[test]);
     let settings = match check(&plan) {
         Ok(settings) => settings,
-        // Libtest fails a `#[should_panic]` test only if the test does not panic. So print the error and return.
+        // A panic here could make libtest pass this `#[should_panic]` test. To fail the test, print the error and
+        // return without panicking.
         Err(why) if test.should_panic != ShouldPanic::No => return report::problems(&[why]),
         Err(why) => panic!("peer: {why}"),
     };

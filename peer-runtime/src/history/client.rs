@@ -18,8 +18,8 @@ use crate::api::observation::{Consuming, Poller};
 
 /// How many keys are in use at once.
 const KEYS: usize = 3;
-/// After this many successful operations, a new key replaces the oldest key. Failed operations do not count. This keeps
-/// the keys in use during an outage, so that clients read them again afterwards.
+/// After this many successful operations, a new key replaces the oldest key. Failed operations do not count, so the
+/// keys do not change during an outage, and clients read the same keys again afterwards.
 const SUCCESSES_PER_KEY: usize = 60;
 /// How many bytes of an error are recorded.
 const ERROR_BYTES: usize = 300;

@@ -130,8 +130,8 @@ impl<C: Checker> History<C> {
             all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
         });
-        // Errors inside `round` cannot reach the test. So mark this polling as done by this library, not by the test's
-        // body.
+        // An error that `round` receives never reaches the test, so it must not count as the test having noticed a
+        // crash. `Poller::Library` marks the clients as polled by this library, not by the test's body.
         Poller::Library.runs(poll_all).await
     }
 

@@ -55,7 +55,7 @@ async fn crash_of(
         node.current().life.finish_crash().await;
     });
     loop {
-        // The broadcast channel drops exits only if the node restarts many times between two polls.
+        // Ignore `Lagged`. The broadcast channel drops exits only if the node restarts many times between two polls.
         let exit = tokio::select! {
             exit = exits.recv() => match exit {
                 Err(RecvError::Lagged(_)) => continue,

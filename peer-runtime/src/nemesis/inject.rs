@@ -18,7 +18,7 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Peer>,
     pub(super) scope: Scope,
     pub(super) net: Option<Net>,
-    /// Set by the first power loss.
+    /// What the power losses so far have found. `None` until the first power loss.
     pub(super) losses: Arc<Mutex<Option<Losses>>>,
 }
 

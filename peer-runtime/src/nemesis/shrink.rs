@@ -83,8 +83,8 @@ impl Search<'_> {
         }
         let mut candidate = Schedule { steps, rest: self.best.rest };
         if candidate.steps.is_empty() {
-            // Keep the total fault-free time unchanged. The bug may not need any fault, but it may still need that much
-            // time to appear.
+            // Move the gaps of the removed steps into the final wait, so that the total fault-free time stays the same.
+            // The bug may not need any fault, but it may still need that much time to appear.
             candidate.rest += self.best.steps.iter().map(|step| step.wait).sum();
         }
         for number in 1..=TRIES {

@@ -108,7 +108,8 @@ impl Barriers {
             (Who::Origin, Some(caller)) => (caller.label, Some(caller.scope)),
             (Who::Origin, None) => (self.origin_label().to_owned(), Some(self.scope)),
         };
-        // A node's barrier error can reach the test only as the result of a call to that node.
+        // Decide whether the test would receive the error if this wait failed. If a node is waiting, its error can
+        // reach the test only as the result of a remote call, so a call to that node must be in flight.
         let is_called = |node: &Arc<Incarnation>| who.is_node(&node.identity.name) && node.link.is_called();
         let is_for_test = is_for_test && (who == Who::Origin || nodes.iter().any(is_called));
         let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
@@ -171,7 +172,7 @@ impl Barriers {
     }
 
     /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will reach the test,
-    /// calls `observe` first.
+    /// first calls `observe`, which records that the test has observed the node's exit.
     pub(super) fn node_is_down(&self, name: &str, node: &str, reason: &Reason, output: &str, observe: impl FnOnce()) {
         let meetings = self.table.lock().take_concerned(name);
         let broken = Broken {

@@ -20,8 +20,11 @@ thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
-/// The inheritable mark that identifies the threads of `#[peer_test]`s. It is initialized only in an executable that
-/// has such tests. It holds `None` if this system cannot mark threads. Any thread may then belong to a `#[peer_test]`.
+/// The mark that identifies the threads of `#[peer_test]`s. A new thread inherits the mark from the thread that starts
+/// it.
+///
+/// This static is initialized only in an executable that has such tests. It holds `None` if this system cannot mark
+/// threads. In that case, any thread may belong to a `#[peer_test]`.
 static MARK: OnceLock<Option<Mark>> = OnceLock::new();
 
 /// A function that returns the scope of the ordinary `#[test]` that runs on the calling thread, if there is one.

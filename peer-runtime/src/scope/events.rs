@@ -70,7 +70,8 @@ impl PeerEvents for Scope {
 
 impl Owner for Scope {
     fn errors_reach_test(&self) -> bool {
-        // Check the enclosing groups too, because a test may use their peers and their operation histories.
+        // A running history operation or cleanup may receive the error instead of the test. Check for those in the
+        // enclosing groups too, because a test may use a group's peers and histories.
         let caller = current::test();
         caller.as_ref().unwrap_or(self).and_outer().all(|scope| observation::is_for_test(scope.consumers()))
     }

@@ -204,8 +204,8 @@ impl Scope {
         &self.0.caveats
     }
 
-    /// Returns the tracker of the running history operations and cleanups. These can receive a peer's errors in place
-    /// of the test.
+    /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a
+    /// peer's error may go to that operation or job and never reach the test.
     pub(crate) fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }

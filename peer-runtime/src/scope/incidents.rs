@@ -30,8 +30,9 @@ struct IncidentLog {
     /// When the scope began to stop its peers.
     #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     ended: Option<Instant>,
-    /// When the scope's test ended, and which peers were already exiting at that time. A later exit of any other peer
-    /// may be just a result of the test's end.
+    /// When the scope's test ended, and the names of the peers whose exits that end cannot explain: those that were
+    /// already exiting, and those that outlive the scope. A later exit of any other peer may be just a result of the
+    /// test's end.
     late: Option<(Instant, Vec<Arc<str>>)>,
     /// The panics that a caller received as an error: the node and the location of each.
     received_panics: Vec<(String, String)>,
@@ -46,7 +47,8 @@ impl IncidentLog {
 impl Incidents {
     pub(super) fn exited(&self, exit: Arc<UnexpectedExit>) {
         let mut state = self.0.lock();
-        // Drop irrelevant exits before the list grows, because a test may crash its nodes thousands of times.
+        // When the vector is full, drop the exits that no report needs before it reallocates. A test may crash its
+        // nodes thousands of times.
         if state.exits.len() == state.exits.capacity() {
             let (now, is_moot) = (Instant::now(), |verdict| matches!(verdict, Verdict::Expected | Verdict::NoCrash));
             state.exits.retain(|exit| exit.may_explain(now) || !is_moot(exit.verdict(false, Crashes::Fail)));
@@ -83,7 +85,8 @@ impl Incidents {
 // Methods for ending a test's scope and for writing its report.
 #[cfg(feature = "test")]
 impl Incidents {
-    /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then.
+    /// Records that the scope began to end at `since`. `ending` names the peers that were already exiting before then,
+    /// and the peers that outlive the scope.
     pub(super) fn end(&self, since: Instant, ending: Vec<Arc<str>>) {
         let mut state = self.0.lock();
         state.ended.get_or_insert_with(Instant::now);

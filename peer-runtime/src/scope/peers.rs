@@ -100,8 +100,8 @@ impl Peers {
         Ok(())
     }
 
-    /// Returns a future that completes when the scope ends. The future never completes if the scope has already ended
-    /// and some peers have outlived it. This lets those peers restart.
+    /// Returns a future that completes when the scope ends. If the scope has already ended and some peers have outlived
+    /// it, the future never completes, so that the end of the scope does not prevent those peers from restarting.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
         let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();

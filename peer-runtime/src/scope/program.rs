@@ -9,7 +9,7 @@ use super::console::Console;
 use crate::os;
 use crate::resources::Resources;
 
-/// The pid of the process that owns the directory, and that process's resources and console.
+/// The pid of the process that owns the root scope's directory, and the root scope's resources and console.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Console>)> = OnceLock::new();
 
 /// How the program's scope is ended.
@@ -47,7 +47,8 @@ pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
 }
 
 /// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the harness has begun to
-/// end the scope. The I/O thread would then block in `exit`, while the harness still needs that thread.
+/// end the scope. The harness does that in an exit handler, so a second call of `exit` would block the I/O thread,
+/// which the harness still needs.
 pub(super) fn may_exit_after_crash() -> bool {
     let mut end = END.lock();
     *end = if matches!(*end, End::HarnessBegun { .. }) { End::HarnessBegun { has_crash: true } } else { End::Exit };

@@ -20,7 +20,8 @@ const SETTLED: Duration = Duration::from_millis(50);
 /// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line before the panic
 /// message. This wait counts against the test's time limit.
 const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
-/// How long to wait for exiting peers if this is the last chance to learn, for the report, how they exited.
+/// How long [`settle_fully`] waits for exiting peers. The limit is long because this is the last chance to record in
+/// the report how they exited.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the

@@ -111,7 +111,8 @@ impl BootFailure {
                  if the machine is busy, set `weight` on tests that start several nodes, so that fewer \
                  tests run at once"
             }
-            // Other exit statuses and signals are failures of the program itself.
+            // Give this hint only after exit status 0 or a timeout. Any other exit status or a signal means that the
+            // executable itself has failed.
             (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {
                 "the executable did not call `peer_node::enter()`: make `let _node = peer_node::enter();` the first \
                  line of its main. If you cannot change the executable, start it with `program`, not `exec`"

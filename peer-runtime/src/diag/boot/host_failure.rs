@@ -143,7 +143,8 @@ impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
         // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
         let said = self.said.rsplit("Status: Downloaded newer image").next().unwrap_or_default();
-        // After a time-out the launcher was still running, so only transient errors can apply.
+        // After a time-out, the launcher was still running, so no error in its output was fatal. In that case, match
+        // only the known errors that are transient.
         let fits = |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
         SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
     }

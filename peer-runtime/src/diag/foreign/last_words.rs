@@ -22,7 +22,7 @@ const ABORTS: [&str; 6] = [
     "*** stack smashing detected ***",
 ];
 const ABORTED: Reason = Reason::Killed(6);
-/// The file in which the standard library itself panics.
+/// The source file that the standard library's own follow-up panics report as their location.
 const PANICKING: &str = "core/src/panicking.rs";
 /// The exit status of a program whose main panicked.
 const PANICKED: Reason = Reason::Exited(101);

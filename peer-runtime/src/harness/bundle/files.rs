@@ -191,7 +191,8 @@ impl Files {
         let budget = budget(&run);
         let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
         for (number, file) in found.into_iter().enumerate() {
-            // Divide the budget among the remaining logs, and reserve one extra share for the other files.
+            // Divide the remaining budget into one share for each remaining log, plus one share for all files that are
+            // not logs.
             let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
             let copied = if deadline.left().is_zero() {
                 Err(io::Error::other(format!("copying took more than {}", timeouts::display(COPY_FILES))))
@@ -314,7 +315,8 @@ fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
     let is_up = !matches!(node.state, PeerState::Down(_));
     let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
     let open = open.filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2))).map(|(_, name, path)| (name, path));
-    // A file that was modified at about the node's start time may be an input that the test has just written.
+    // The test may have written an input file just before it started the node. So a file that the options name counts
+    // as output only if it is a log, or was modified more than `FILE_TIME` after the node started.
     let is_output = |path: &&PathBuf| {
         is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)
     };

@@ -23,7 +23,7 @@ pub enum BodyError {
         /// When the `?` returned the error.
         at: SystemTime,
     },
-    /// An error of this crate, returned without a `?` in the test itself.
+    /// A `peer::Error` that the body returned directly. Unlike a `Failure`, it does not record the location of a `?`.
     Error(Error),
     /// The `Debug` text of any other error, and the time at which the body returned the error.
     Other(String, SystemTime),
@@ -63,9 +63,9 @@ impl BodyError {
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::of_failure(failure);
         }
-        // The order matters. First let the exits of peers be recorded, so that a crash gets an earlier timestamp than
-        // this failure. Then take the timestamp. Format the error last, because `anyhow` may take a second to resolve
-        // its backtrace.
+        // The order of these steps matters. First, `failure::met` waits briefly for exiting peers, so that a crash gets
+        // an earlier timestamp than this failure. Then take the timestamp. Format the error last, because `anyhow` may
+        // take a second to resolve its backtrace.
         failure::met();
         let at = SystemTime::now();
         any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)

@@ -37,7 +37,8 @@ async fn move_to(place: Place) {
             PLACE.set(Place::Leaving);
             Poll::Pending
         }
-        // `drive` polls the future only once outside the runtime, and then enters the runtime again.
+        // The body has finished, and the future must return to the runtime. No waker is needed: `drive` polls the
+        // future only once outside the runtime, and then polls it inside the runtime again.
         _ => Poll::Pending,
     })
     .await;

@@ -138,7 +138,8 @@ fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
     let (say, said) = mpsc::channel();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
-        // First check whether the body blocks its thread. Otherwise ask where its future is waiting.
+        // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask the body's future
+        // at which `await` it is suspended.
         thread.path().or_else(|| {
             asked.notify_one();
             said.lock().recv_timeout(PLACE).ok()?

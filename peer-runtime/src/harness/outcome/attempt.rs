@@ -107,8 +107,9 @@ impl AttemptOutcome {
         let evidence = Failure { scope, peers: &self.peers, output: &self.output, problem, at: failed_at }.evidence();
         Diagnosis { cause: self.first_cause, asides: self.asides } = ranking::rank(&evidence);
         let head = self.first_cause.as_ref().and_then(FirstCause::head);
-        // The notes say what could not be inspected. Add them as comments only if the test timed out and the diagnosis
-        // found no source line. In all other cases, only the bundle contains them.
+        // Each node's `notes` say what could not be inspected when its stacks were captured. Add the notes to the
+        // report's comments only if the test timed out and the diagnosis found no source line. In all other cases, only
+        // the bundle contains them.
         if evidence.symptom.has_waited && head.is_none_or(|head| head.sites().is_empty()) {
             let nodes = self.peers.stacks.nodes().into_iter();
             self.comments.extend(nodes.flat_map(|node| node.notes).collect::<BTreeSet<_>>());

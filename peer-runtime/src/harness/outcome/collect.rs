@@ -116,14 +116,16 @@ impl Failure<'_> {
         let own = self.problem.location().unwrap_or_default();
         let panic = |(at, panic): (usize, &PrintedPanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone().unwrap_or_default());
-            // The last output of a node may be read only after the node has exited, so its timestamps can be too late.
-            // Therefore any panic on a node that has exited counts as earlier than the failure.
+            // A line of output gets its timestamp when the origin reads it, which may be only after the node has
+            // exited. A panic can thus appear to be later than the failure that it caused. So treat every panic on a
+            // node that has exited as earlier than the failure.
             let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
             if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
                 return None;
             }
             let next = printed[at + 1..].iter().find(|next| next.node == panic.node);
-            // A panic closes connections, so the test may fail before the panicking process has exited.
+            // A panic closes the node's connections, so the test may fail while the panicking process is still exiting.
+            // A panic therefore counts as `Role::Past` only if its process had already crashed before the failure.
             let has_crashed = |peer: &&Snapshot| peer.crashed_between(&panic.node, panic.at, self.at);
             let is_past = |peer: &Snapshot| {
                 peer.process().is_some()
@@ -173,8 +175,7 @@ fn is_abort_notice(panic: &PrintedPanic) -> bool {
         || panic.location.contains("core/src/panicking.rs")
 }
 
-/// Whether this panic is only a notice from the standard library. The notice says that the preceding panic happened
-/// during unwinding.
+/// Whether this panic is only the standard library's notice that the preceding panic happened during unwinding.
 fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
     panic.message.as_deref() == Some(peer_node::diag::panic::IN_CLEANUP)
 }

@@ -81,7 +81,8 @@ impl NodePanics {
     /// are included only if `with_received` is true.
     pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
         let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
-        // Remove duplicates. A panic from a node's list may also appear in output that arrived after the list.
+        // Avoid duplicates. A node may have listed a panic before the origin read that panic in the node's output. The
+        // panic is then in both `self.unprinted` and `all`.
         let is_new = |all: &[PrintedPanic], it: &PrintedPanic| {
             let is_same = |known: &PrintedPanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
             !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))

@@ -64,7 +64,8 @@ impl Peers {
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
     }
 
-    /// Records evidence about hanging requests for [`after`](Self::after), until the returned `Watch` is dropped.
+    /// Monitors the connections to the peers until the returned `Watch` is dropped, so that [`after`](Self::after) can
+    /// report the requests that are unanswered.
     pub(crate) fn watch(scope: &Scope) -> Watch {
         let scope = scope.clone();
         Watch::start(move || scope.and_outer().flat_map(Scope::peers).filter_map(|peer| peer.process()?.1).collect())

@@ -42,8 +42,8 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         // else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
-    // If the test was waiting for a thread or task that appears in a proof, show only that path. Other open requests
-    // may be subscriptions, which stay open by design.
+    // If a path leads to a thread or task that also appears in a proof, show only that path. The other paths may be
+    // unrelated: a request such as a subscription stays unanswered by design.
     let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
     let mut unrelated = Vec::new();
     if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
@@ -61,8 +61,9 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut candidates = counted(candidates(evidence, &shown));
     asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));
     if has_crash || !symptom.has_waited {
-        // After a crash, or if the test did not time out, list open requests and candidates at most as possibly
-        // unrelated findings. An open request may be a subscription, and contention does not explain a wrong result.
+        // After a crash, or if the test did not time out, open requests and candidates are unlikely to be the cause. An
+        // open request may be a subscription, and contention does not explain a wrong result. So list them as possibly
+        // unrelated findings if there is no proof, and omit them otherwise.
         let requests = paths.drain(..).filter(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
@@ -92,8 +93,9 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let mut cycles: Vec<_> = hang.cycles.iter().filter(|cycle| is_deadlock(cycle, symptom.has_waited)).collect();
     cycles.sort_by_key(|cycle| !cycle.holds_up_request);
     all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
-    // A stall is a thread or task that spins or blocks its runtime. A stall may be only a consequence of another
-    // defect. Drop the stalls that wait for a deadlock. Put the stalls that wait for another stall last.
+    // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of another defect. So
+    // omit a stall whose wait chain leads into a deadlock, and sort a stall that waits for another stall after the
+    // others.
     let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
     let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
     let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
@@ -120,8 +122,8 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     all
 }
 
-/// Whether a wait cycle counts as a deadlock. If something outside the cycle can end its waits, the cycle may be
-/// intentional.
+/// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event outside the cycle can
+/// end one of its waits, the program may wait like this by design.
 fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
     let lasts = match cycle.way_out {
         None => true,
@@ -182,7 +184,8 @@ fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
 /// location is included instead.
 fn paths(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, hang, .. } = evidence;
-    // Nobody waits for a function that a cast started. Include such functions only if the test failed at a barrier.
+    // A cast does not wait for the function that it starts, so the test is normally not waiting for such a function.
+    // Include these functions only if the test failed at a barrier.
     let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
     calls.sort_by_key(|call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
     // Drop a request that has no wait chain if its node is running a remote call. What looks like a request may be just
@@ -193,8 +196,9 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
     if let Some(call) = calls.first() {
         all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
     }
-    // Always list the test's own location, because any request may be just a subscription. Put the location first,
-    // unless the first request was seen on the client side and not merely inferred from the server side.
+    // The test may not be waiting for any of the requests, because each could be a subscription. So if there is no
+    // call, also list the test's own source location. It comes first, unless the first request was observed at the
+    // client's end of the connection, and not merely inferred from the server's end.
     if calls.is_empty() {
         let is_seen = |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
         let at = usize::from(all.first().is_some_and(is_seen));

@@ -45,8 +45,8 @@ static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 
 pub(super) fn add(mut test: Ended) {
     let scope = test.scope.clone();
     let may_get_report = test.is_alone || test.outcome.problem.is_some() || test.crash.is_some();
-    // If the test used other hosts, keep the records of its peers. Only those records contain the peers' directories on
-    // the other hosts.
+    // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
+    // of its peers contain the peers' directories on the other hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
         return WAITING.lock().tests.push(test);
     }

@@ -11,8 +11,9 @@ use crate::scope::{self, Scope};
 pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     let (took, failed_at) = (scope.since().elapsed(), problem.as_ref().map(Problem::at));
     if problem.is_some() {
-        // Wait for peers that are in the middle of crashing. A `#[peer_test]` does not need this here, because it is
-        // diagnosed after its scope has ended. A plain test must be reported earlier.
+        // Wait for peers that are in the middle of crashing, so that the report includes their crashes. A
+        // `#[peer_test]` needs no such wait, because it is diagnosed after its scope has ended and its peers are gone.
+        // A plain test is reported while its peers may still be running.
         scope::settle_fully(scope);
         io_thread::handle().block_on(scope.finish_crashes());
     }

@@ -132,8 +132,8 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         headline: &Palette::Plain.sanitize(&headline),
         page: result.details.bundle.as_deref(),
     };
-    // Report the error only if the attempt has a bundle. For any other attempt, the error only makes the totals in the
-    // index incomplete.
+    // Report a failure to update the index only if the attempt has a bundle, which the index should link to. For an
+    // attempt without a bundle, the missing row only makes the totals in the index incomplete.
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
         problems.push(format!("cannot add the result to the run's index: {error}"));
     }

@@ -15,7 +15,7 @@ use crate::harness::outcome::Verdict;
 use crate::origin::Description;
 use crate::scope::Line;
 
-/// Prints a message, unless the format has no event for it.
+/// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this kind of message.
 pub(super) fn print(message: &Message<'_>, terminal: &mut Terminal) {
     let object = match message {
         Message::Event(Event::RunStarted { tests, seed, slots }) => Object::event("suite", "started")

@@ -31,7 +31,7 @@ pub(super) struct Surroundings {
     /// The scopes of the suite and the groups. The test may use their peers.
     pub(super) outer: Vec<Scope>,
     /// Whether the test must create its own network. This is the case if an enclosing group has the argument `network`,
-    /// but has no scope that could own the network.
+    /// but no group scope has created that network. Only a group with an init hook or an end hook has a scope.
     pub(super) needs_network: bool,
 }
 
@@ -154,7 +154,8 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                         .map_err(Problem::Returned)?,
                     None => None,
                 };
-                // If the attempt was abandoned, the fixture is dropped here, on the thread that created it.
+                // If the harness has abandoned the attempt, `passed` holds `None`. The early return then drops the
+                // fixture here, on the thread that created it.
                 let mut passed = passed.lock();
                 let Some(passed) = passed.as_mut() else { return Ok(None) };
                 passed.push(value);
@@ -225,7 +226,8 @@ impl Teardown<'_> {
         let mut beside = self.worker.beside(&hook);
         let result = beside.run(limit, Purpose::Cleanup, job);
         if result.is_err() && self.passes() {
-            // This hook's failure will be the one reported, so replace the snapshot of the peers with the current one.
+            // The test had passed, so its report will be about this hook's failure. Replace the snapshot of the peers
+            // from the end of the test body with the snapshot from the end of the hook.
             self.outcome.peers = beside.take_peers();
         }
         if result.as_ref().is_err_and(Problem::is_abandoned) {
@@ -302,8 +304,8 @@ fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
     }
 }
 
-/// Reports the caveats of a passing test. If the test fails only because of an unnoticed crash or a leak, adds a
-/// comment for each crash that did not fail it.
+/// Reports the caveats of a passing test. If the test fails only because of an unnoticed crash or a leak, reports only
+/// the other crashes, which did not fail the test. Reports nothing after any other failure.
 fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
     let passes = passes(test, outcome.problem.as_ref());
     if !passes && !matches!(outcome.problem, Some(Problem::UnnoticedCrash(_) | Problem::Leaked(_))) {

@@ -38,8 +38,9 @@ impl Booting {
         let mut left = &mut boots[..];
         while let Some((boot, later)) = left.split_first_mut() {
             let booted = poll_fn(|cx| {
-                // Also poll the boots of the later nodes, because the current node may be waiting for one of them. A
-                // node that runs another release must be built first, and is spawned only by a poll after that build.
+                // Also poll the boots of the later nodes, because the current node may not become ready without them.
+                // This matters for a node that runs another release: that release is built first, and the node is
+                // spawned only when its boot is polled again after the build.
                 later.iter_mut().for_each(|boot| advance(boot, cx));
                 boot.as_mut().poll(cx)
             });

@@ -75,7 +75,7 @@ impl GroupScope {
     /// Returns a failure if a linked peer went down while the group's init hook was not running.
     pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
         let report = self.worker.take_crash()?;
-        // Each crash is reported only once.
+        // Forget the scope's recorded exits, so that a later check does not report this crash again.
         self.scope().incidents().forget(|_| true);
         Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
@@ -143,7 +143,7 @@ impl GroupScope {
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
             (None, None) => {}
         }
-        // Report panics in the group's background tasks here, because no test reports them.
+        // If the group did not pass, report the panics in its background tasks here, because no test reports them.
         let panics =
             scope.output(&[], true).into_iter().filter(|line| line.node.is_empty() && !line.is_shown && !passed);
         panics.for_each(|line| sink.note(owner, Note::Problem(line.text)));

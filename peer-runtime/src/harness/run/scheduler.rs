@@ -214,8 +214,8 @@ impl Scheduler<'_> {
         let crash = scope.unnoticed_crash();
         let crash_in_stop = scope.stop_peers();
         failures.extend(crash.or(crash_in_stop).map(|crash| (owner.to_owned(), crash)));
-        // Put the crash first. A thread that is still blocked is reported with the last failure in the list, and should
-        // not be attributed to the crash.
+        // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
+        // the last failure of the list, and the blocked thread should not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
         tally.failed +=
             failures.iter().filter(|(_, failed)| !failed.problem.as_ref().is_some_and(Problem::is_skip)).count();

@@ -202,7 +202,8 @@ impl Worker {
         self.stop = Arc::new(Notify::new());
         self.number += 1;
         let _watch = Peers::watch(&self.scope);
-        // If a cleanup job receives an error from a peer, that does not count as the test having noticed the error.
+        // A peer's error that a cleanup job receives does not count as an observation by the test, so it cannot excuse
+        // a crash.
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
@@ -402,8 +403,9 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
                 if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
-                    // Read the peers' pending output, and wait briefly for peers that are exiting. This has not been
-                    // done yet if the harness itself created the error.
+                    // Read the peers' pending output, and wait briefly for peers that are exiting. For an error from
+                    // the test's own code, `failure::met` has already done this, but not for an error that the harness
+                    // itself created.
                     scope::settle(scope);
                 }
                 let problem =

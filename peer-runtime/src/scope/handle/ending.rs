@@ -48,8 +48,8 @@ impl Scope {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let leases = self.0.peers.host_leases();
-        // The local path is needed only to find the directories on other hosts. Without such hosts, do not make `plan`
-        // choose a path.
+        // The path of the local directory is needed only to find the corresponding directories on other hosts. Without
+        // such hosts, skip `plan`, which would needlessly choose a name for a directory that has none yet.
         let here = if leases.is_empty() { None } else { own.plan() };
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> =
@@ -72,13 +72,13 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        // Ask which peers are exiting first, and only then read the clock. The query skips peers that are already down.
-        // In the other order, such a peer could exit after `since`, and its crash would be blamed on the end of the
-        // scope.
+        // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
+        // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
+        // although it exited after `since`, so its crash would be blamed on the end of the scope.
         let (ending, since) = (self.0.peers.ending(), Instant::now());
         let ending = tokio::select! {
             biased;
-            // A crash that has already begun was not caused by the end of the scope.
+            // Wait for the list of peers that were already exiting. The end of the scope did not cause their crashes.
             ending = ending => ending,
             () = &mut too_late => {
                 too_late = Box::pin(std::future::ready(()));

@@ -36,7 +36,7 @@ const BEGINNINGS: [&str; 10] = [
 
 const PHRASES: [&str; 6] = ["(os error ", "os { code: ", "[errno ", "failed to ", " failed with ", " panicked at "];
 
-/// Labels that mark a message as an error, unless a value from [`NOTHING`] follows them.
+/// Phrases that mark a message as an error, unless a value from [`NOTHING`] follows them, as in ` failed: 0`.
 const LABELS: [&str; 2] = [" failed: ", " error: "];
 const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
 

@@ -51,8 +51,9 @@ impl<'a> Event<'a> {
 impl<'a> Timeline<'a> {
     pub(super) fn of(result: &'a Rendered<'_>, last: &'a AttemptOutcome, nodes: &[Footprint]) -> Self {
         let since = last.peers.since.unwrap_or_else(Instant::now);
-        // Use the earliest of these times. The timestamp of a timeout is too late, because it is taken after the stacks
-        // have been captured. The snapshots of the peers are taken before the stacks.
+        // Use the earliest of the recorded failure time and the times of the peer snapshots. After a timeout, the
+        // recorded failure time is too late, because it is taken after the stacks have been captured. The snapshots are
+        // taken before the stacks.
         let failed_at = nodes.iter().map(|node| node.at).chain(last.failed_at).min();
         let failed_at = failed_at.map_or(last.took, |at| at.saturating_duration_since(since));
         let mut events = Vec::new();

@@ -33,8 +33,8 @@ pub(crate) fn block(cause: &FirstCause) -> String {
         .filter(|(_, all)| !all.is_empty());
     let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
     // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
-    // because a reader could mistake that finding for the cause. The location of a call or of the test is not
-    // misleading in this way.
+    // because a reader could mistake that request for the cause. A finding that only gives the source location of a
+    // call or of the test needs no such warning.
     if matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
@@ -146,8 +146,8 @@ fn runs(Call { node, function, place, .. }: &Call) -> String {
 }
 
 fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
-    // Name the task after a function other than `main`, if possible. For a closure or an async block, the function that
-    // it calls says more than the function that spawned it.
+    // Describe the task by its outermost named function, preferring one other than `main`. If the task is a closure or
+    // an async block, the function that it calls describes it better than the function that spawned it.
     let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
     let function = frames.clone().find(|it| it.function != "main").or(frames.next());
     let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();

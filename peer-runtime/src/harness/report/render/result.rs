@@ -190,8 +190,9 @@ fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
 /// When an attempt failed, measured from its start. `None` if the failure was detected only after the attempt had
 /// ended.
 fn failed_at(attempt: &AttemptOutcome) -> Option<Duration> {
-    // Use the earliest of these times. The timestamp of a timeout is too late, because it is taken after the stacks
-    // have been captured. The snapshots of the peers are taken before the stacks.
+    // Use the earliest of the recorded failure time and the times of the peer snapshots. After a timeout, the recorded
+    // failure time is too late, because it is taken after the stacks have been captured. The snapshots are taken before
+    // the stacks.
     let Peers { since, own, of_groups, shared, .. } = &attempt.peers;
     let at = own.iter().chain(of_groups).chain(shared).map(Snapshot::at).fold(attempt.failed_at?, Instant::min);
     Some(at.saturating_duration_since((*since)?))

@@ -3,8 +3,8 @@
 use super::palette::Palette;
 use crate::diag::labels::Labels;
 
-/// The maximum length, in characters, of the word in a short name that consists of a word and a number. A longer word
-/// is cut at the front.
+/// The maximum length, in characters, of `word` in a short name of the form `word-3`. A longer word is shortened by
+/// replacing its beginning with `…`.
 const WORD: usize = 12;
 
 /// Pairs each node name with its short name. A node's position in the list determines its color.

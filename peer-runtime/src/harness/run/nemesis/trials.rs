@@ -81,9 +81,9 @@ fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {
             Err(error) => outcome.comments.push(format!("cannot save `{name}.bin`: {error}")),
         }
         if let Some((history::Verdict::Invalid(why), rows)) = history.checked() {
-            // The history checker's explanation may quote a client's timeout, which makes the failure look like a
-            // timeout. That is no reason to blame a node that happens to be waiting now. So keep only the findings that
-            // prove a defect.
+            // The history checker's explanation may quote a client's timeout. The diagnosis then mistakes the failure
+            // for a timeout, and points at nodes that merely happen to be waiting. So keep the diagnosis only if it
+            // proves a defect, and remove the findings that say where the test was waiting.
             if outcome.problem.as_ref().is_some_and(|problem| problem.to_string().contains(&why)) {
                 outcome.first_cause.take_if(|cause| cause.class() != Class::Proof);
                 outcome.first_cause.iter_mut().for_each(|cause| cause.paths.clear());
@@ -119,8 +119,8 @@ fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
 struct Symptom {
     verdict: Verdict,
     location: Option<String>,
-    /// Whether the failure is a timeout. A crash and a cluster that does not recover both fail the test at the call of
-    /// the nemesis. This field tells the two apart.
+    /// Whether the failure is a timeout. A crashed node and a cluster that does not recover both fail the test at the
+    /// same `location`, the call of `Nemesis::run`. This field distinguishes the two failures.
     is_timeout: bool,
     checks: Vec<Discriminant<history::Verdict>>,
 }
