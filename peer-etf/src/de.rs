@@ -24,7 +24,8 @@ pub(crate) struct Deserializer<'de> {
     reader: Reader<'de>,
     /// The position of the reader before the most recent token.
     last: Reader<'de>,
-    /// Whether the term is a bare atom that represents a whole `Result`, as `error` represents `Err(())`.
+    /// Whether the term is the bare atom `ok` or `error`, read as a `Result`. The missing payload is then read as `()`,
+    /// so that `error` becomes `Err(())`.
     is_result: bool,
 }
 

@@ -299,8 +299,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(tuple)
     }
 
-    /// Serde presents a struct with a `flatten` field as a map of unknown length. So the keys of such a map become
-    /// atoms, like the keys of other structs.
+    /// Writes the string keys of a map of unknown length as atoms, like the keys of a struct. The reason is that serde
+    /// presents a struct with a `flatten` field as such a map.
     fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
         self.may_repeat_keys = true;
         let keys = if length.is_none() { Style::Key } else { Style::Binary };

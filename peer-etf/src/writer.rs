@@ -109,8 +109,8 @@ fn long(out: &mut Vec<u8>, tag: u8, length: usize) {
     out.extend(length_of(length));
 }
 
-/// Encodes a length as four big-endian bytes. A larger length saturates, which is harmless because such a term exceeds
-/// every frame limit.
+/// Encodes a length as four big-endian bytes. A larger length saturates at `u32::MAX`. That is harmless, because such a
+/// term exceeds every limit on the size of a protocol frame.
 pub(super) fn length_of(length: usize) -> [u8; 4] {
     u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes()
 }
@@ -121,7 +121,7 @@ pub(crate) fn bits(out: &mut Vec<u8>, bytes: &[u8], last: u8) {
     out.extend_from_slice(bytes);
 }
 
-/// Appends a pid: its node, and its number, serial and creation.
+/// Appends a pid. `numbers` holds its process number, its serial and the creation number of its node.
 pub fn pid(out: &mut Vec<u8>, node: &str, numbers: [u32; 3]) {
     out.push(tag::NEW_PID);
     atom(out, node);

@@ -26,7 +26,7 @@ pub trait Checker: Sized + 'static {
     #[doc(hidden)]
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;
 
-    /// Whether the reply to this request depends on the state.
+    /// Whether the reply to this request depends on the state of the key, as the reply to a read does.
     #[doc(hidden)]
     fn observes(_input: &Self::Input) -> bool {
         true

@@ -93,8 +93,8 @@ fn text(operation: &Op<KeyValue>) -> &str {
     }
 }
 
-/// The single state that represents every value that is not a prefix of any reply. No get can match this state, and
-/// appends do not change it. Only a put can leave it.
+/// The one state that stands for all values that are not a prefix of any get's reply. No get can match this state, and
+/// an append does not change it. Only a put leads to another state.
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -106,7 +106,7 @@ enum Action<'a> {
 
 struct Store<'a> {
     operations: &'a [&'a Op<KeyValue>],
-    /// The values that gets returned, sorted. A value is omitted if it is a prefix of another value.
+    /// The values that the get operations returned, sorted. A value is omitted if it is a prefix of another value.
     replies: Vec<&'a str>,
     /// Assigns a state number to each value that is a prefix of a reply. Such a value is stored as a pair: the index of
     /// the first reply that starts with the value, and the value's length.

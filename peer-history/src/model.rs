@@ -83,7 +83,8 @@ impl<M: Model> Checker for M {
 struct Interpreter<'a, M: Model> {
     operations: &'a [&'a Op<M>],
     states: Numbering<Rc<M>>,
-    /// For operations that got no reply: the index of one representative operation for each distinct request.
+    /// One operation index for each distinct request that got no reply. All operations that have this request and no
+    /// reply share that index as their action.
     unknown: Vec<usize>,
     bytes: usize,
 }

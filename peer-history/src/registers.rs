@@ -126,15 +126,15 @@ fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
     }
 }
 
-/// The single state that represents every value that no operation read or expected. No reply can distinguish between
-/// these values.
+/// The one state that stands for all values that no operation has read, or expected in a compare-and-set. No reply can
+/// distinguish between these values.
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Action {
     Store(StateId),
-    /// Changes the first state into the second, and is impossible in any other state. A read is modelled as a swap of a
-    /// value with itself.
+    /// Changes the state from the first value to the second. The action is impossible if the current state is not the
+    /// first value. A read is modelled as a swap of a value with itself.
     Swap(StateId, StateId),
     IsNot(StateId),
     /// The recorded reply does not fit the kind of request, so no state can produce it.
@@ -170,8 +170,8 @@ impl<V: Eq + Hash> Translation for Register<'_, V> {
         let state = |value: Option<_>| value.and_then(|value| self.values.get(&value)).unwrap_or(UNSEEN);
         let (old, new) = (state(compared(operation)), state(written(operation)));
         Some(self.actions.add(match (&operation.input, operation.output()) {
-            // Skip an operation that got no reply and wrote a value that nobody read or expected. Such a write could
-            // only explain a `Mismatch` reply, and this key has no such reply.
+            // Skip an operation that got no reply and wrote a value that no operation read or expected. Such a write
+            // could only explain a `Mismatch` reply, and this key has no such reply.
             (_, None) if new == UNSEEN && !self.has_mismatch => return None,
             (Read, Some(Value(_) | Empty)) => Action::Swap(old, old),
             (Write(_) | Delete, Some(Done) | None) => Action::Store(new),

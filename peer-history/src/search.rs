@@ -147,7 +147,8 @@ impl Search<'_> {
             let Call { action, is_read: false, .. } = *call(choice) else { continue };
             let Some(next) = self.machine.step(state, action) else { continue };
             let is_pointless = choice >= open.len() && (next == state || Some(next) == frame.before_spare)
-                // The previous frame can reach the same state directly, without using up a spare call.
+                // The last placed call was a spare call. Skip this call if it leads to the same state without that
+                // spare call, because the previous frame tries that order and keeps the spare call available.
                 || frame.before_spare.is_some_and(|before| self.machine.step(before, action) == Some(next))
                 // Among interchangeable calls, try only the one that must be placed soonest.
                 || (0..choice).any(|earlier| call(earlier).action == action);

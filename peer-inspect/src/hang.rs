@@ -59,8 +59,8 @@ pub struct Request {
     pub node: NodeId,
     /// The node's port.
     pub port: u16,
-    /// How long the request was observed to be unanswered. `None` if only the server's end of the connection shows the
-    /// request.
+    /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
+    /// of the connection.
     pub waited: Option<Duration>,
     /// The wait chain that holds up the answer.
     pub chain: Chain,
@@ -124,8 +124,8 @@ pub enum Activity {
     Spins,
     /// The party blocks a thread of an async runtime, so that the thread cannot run other tasks.
     BlocksRuntime,
-    /// The party made no observed progress. The kind is `None` if it waits for several things, or for something
-    /// unknown.
+    /// The party made no observed progress. The `WaitKind` is `None` if the party waits for several things, or for
+    /// something unknown.
     Waits(Option<WaitKind>),
     /// The party made no progress, although messages are queued in its channel.
     LeavesMessages,

@@ -4,8 +4,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::diag::location::Location;
 
-/// Describes the source location at which a process crashed. For a peer on another host, the relay (the helper process
-/// on that host) sends this report as the last part of a message.
+/// Describes the source location at which a process crashed. For a peer on another host, the relay sends this report as
+/// the last field of a message. In that position, a report without `location` can still be decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashReport {
     /// The location of the crash in the user's code, as text, or another explanation of the crash.

@@ -45,7 +45,7 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
 pub fn run<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> impl Future<Output = Option<T>> {
     let (done, result) = oneshot::channel();
     spawn(async move {
-        // The send fails if the caller has dropped the returned future. Nobody needs the result then.
+        // The send fails if the caller has dropped the returned future. The result is not needed in that case.
         let _ = done.send(task.await);
     });
     async move { result.await.ok() }
@@ -61,7 +61,7 @@ pub async fn arrived() {
 /// Completes when `flag` is true or its sender is dropped. Use this instead of calling `wait_for` directly, which would
 /// compile a copy of `wait_for` for each closure.
 pub async fn is_set(flag: &mut watch::Receiver<bool>) {
-    // Fails if the sender is gone.
+    // The error is ignored: `wait_for` fails only if the sender was dropped.
     let _ = flag.wait_for(|flag| *flag).await;
 }
 

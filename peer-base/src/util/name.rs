@@ -167,7 +167,7 @@ impl Drop for Reservation {
     }
 }
 
-/// Whether the error is a lack of free descriptors, in this process or in the system.
+/// Whether the error means that this process or the whole system has run out of file descriptors.
 pub fn is_short(error: &io::Error) -> bool {
     let code = error.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
     matches!(code, Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE))

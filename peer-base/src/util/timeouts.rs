@@ -32,8 +32,9 @@ pub const BARRIER: Duration = Duration::from_secs(30);
 pub const BACKTRACE: Duration = Duration::from_secs(30);
 /// How long `Shutdown::Halt` waits for the process to exit before killing it.
 pub const HALT: Duration = Duration::from_secs(5);
-/// How long a server may take to exit after its control connection has closed. The delay allows for a server that
-/// closes all its descriptors, as a daemon does, and fails only later. This must be shorter than [`CALL`].
+/// How long a server may take to exit after its control connection has closed. A server may close all its descriptors,
+/// as a daemon does, and fail only later. This delay lets the origin see the exit status of such a failure. It must be
+/// shorter than [`CALL`].
 pub const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
 /// How long the I/O thread may take to read the pending input after a test has failed. Reading normally takes far less
 /// time.

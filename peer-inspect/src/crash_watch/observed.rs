@@ -83,9 +83,9 @@ impl Observed {
                 || Site::at(stop.tid, registers, None).filter(|_| status.code().is_some_and(os::has_exit_site));
             self.site = self.site_of_handler(stop.tid, registers).or_else(of_exit);
         } else if self.deliveries == 1 && self.handled.contains_key(&stop.tid) {
-            // Only one crash handler has run so far, and it ran on this thread. It may have asked another thread to end
-            // the process. So report the place where the handler's signal occurred, unless the site of a fault is
-            // already known.
+            // Only one crash handler has run so far, and it ran on this thread. The handler may have asked another
+            // thread to end the process. So report the site at which the handler's signal occurred, unless `self.site`
+            // already holds the site of a fault.
             let is_explained = self.site.as_ref().is_some_and(|site| site.is_fault);
             if let Some(site) = (!is_explained).then(|| self.site_of_handler(stop.tid, registers)).flatten() {
                 self.site = Some(site);

@@ -12,8 +12,7 @@ use crate::os::tracer::Tracer;
 use crate::os::{Stop, StopCause, ThreadStatus};
 use crate::traced::Handler;
 
-/// Once a handler has returned, the process counts as one that handles faults routinely. This status lasts for this
-/// long.
+/// How long a process counts as one that handles faults routinely, after one of its handlers has returned.
 const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
 /// In a process that handles faults routinely, a handler must run this long before it counts as a crash.
 const ROUTINE: Duration = Duration::from_secs(1);

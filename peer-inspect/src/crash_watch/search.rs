@@ -84,9 +84,9 @@ impl Search {
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }
 
-    /// Returns the registers of a thread if it is blocked in a system call. Without tracing, a running thread cannot be
-    /// examined. In that case, if the thread seems to be in a handler, this waits for it to block, at most until
-    /// `deadline`.
+    /// Returns the registers of a thread if it is blocked in a system call. If tracing is not allowed, a running thread
+    /// cannot be stopped for examination. So if such a thread seems to be in a handler, this function waits until the
+    /// thread blocks or `deadline` passes.
     fn waiting_at(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
         // A healthy thread masks either all crash signals or none. If it masks only some, a handler is probably
         // running.

@@ -103,8 +103,8 @@ impl CrashWatch {
         self.tracer.iter().for_each(|tracer| tracer.catch_up());
     }
 
-    /// Whether the process is paused inside a handler that may be harmless. Such a handler might return once the
-    /// process resumes.
+    /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be harmless. Such a handler
+    /// might return once the process resumes.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
         let is_stopped = self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
         is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()

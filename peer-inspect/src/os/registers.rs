@@ -58,7 +58,7 @@ impl Call {
         [self.0.rdi, self.0.rsi, self.0.rdx, self.0.r10, self.0.r8, self.0.r9]
     }
 
-    /// A negative result is an error number.
+    /// Returns the result of the system call. A negative result is a negated error number.
     pub(super) fn result(&self) -> i64 {
         self.0.rax.cast_signed()
     }

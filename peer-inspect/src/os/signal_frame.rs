@@ -73,7 +73,8 @@ impl SignalFrame {
         let register = |at: c_int| word(bytes, 40 + 8 * at as usize);
         let (blocked, floats, info) = (word(bytes, 296)?, word(bytes, 224)?, Info::parse(bytes.get(304..)?)?);
         // In a frame that the kernel wrote, `floats` points to the floating-point registers directly after the frame. A
-        // handler may have copied the frame elsewhere. Such a copy is rejected, because its pointer is not nearby.
+        // handler may have copied the frame elsewhere. Reject such a copy: its `floats` still points to the registers
+        // after the original frame, which are not nearby.
         if register(REG_OLDMASK)? != blocked || floats.wrapping_sub(address) > 1024 {
             return None;
         }
@@ -136,7 +137,8 @@ impl Info {
         Some(Self { signal, code: word(bytes, 8)? as c_int, address: word(bytes, 16)? })
     }
 
-    /// Returns the signal if a process sent it. In that case, the address field holds the sender's pid.
+    /// Returns the signal number if a process sent the signal, for example with `kill`. In that case, the bytes of
+    /// `address` hold the sender's pid.
     fn sent(&self) -> Option<c_int> {
         /// The kernel's limit for process ids.
         const PIDS: u32 = 1 << 22;

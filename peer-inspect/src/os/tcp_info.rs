@@ -23,7 +23,7 @@ const ESTABLISHED: u8 = 1;
 pub(crate) struct Flow {
     pub(crate) bytes: u64,
     pub(crate) segments: u32,
-    /// The time since the last segment. The kernel's clock ticks every 1 to 10 ms.
+    /// The time since the last data segment. Its resolution is one tick of the kernel's clock, which is 1 to 10 ms.
     pub(crate) age: Duration,
 }
 

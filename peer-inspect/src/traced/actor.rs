@@ -72,8 +72,8 @@ pub(super) enum Holding {
     Sure(Resource),
     /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
-    /// The address of a resource inside a message that is queued in the actor's channel, such as the sender for a
-    /// reply.
+    /// The address of a resource inside a message that is queued in the actor's channel. An example is the `oneshot`
+    /// sender through which the message is to be answered.
     Queued(u64),
     /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
     Multiplexer(u64),

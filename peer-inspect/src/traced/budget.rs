@@ -9,8 +9,8 @@ use crate::os::Inspected;
 /// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
 
-/// The safety margin to this process's memory limits, in bytes. Nothing is copied if less memory is left, because a
-/// failed allocation in a test would abort the process.
+/// The number of bytes that must remain free below this process's memory limits (`RLIMIT_DATA` and `RLIMIT_AS`).
+/// Nothing is copied if less memory is left, because a failed allocation in a test would abort the process.
 const SPARE: u64 = 4 * TOTAL;
 
 static USED: AtomicU64 = AtomicU64::new(0);

@@ -140,8 +140,8 @@ impl<'a> Chains<'a> {
             Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => End::Unread(node),
             Link::Connection => End::Unseen(node),
             Link::Holds(WaitKind::Lock) => {
-                // List the threads that seem to wait for the lock as possible holders. One of them may already hold the
-                // lock through a temporary guard.
+                // Also list the threads that seem to wait for the lock as possible holders. Such a thread may already
+                // hold the lock through a guard that is a temporary value, which no variable reveals.
                 let waiters = self.graph.waiters(edge.key).filter(|id| self.graph.actor(*id).is_thread);
                 let all = self.distinct(self.graph.holders(edge.key).iter().map(|it| it.id).chain(waiters), known);
                 if all.is_empty() { End::Unknown } else { End::AnyOf(all) }

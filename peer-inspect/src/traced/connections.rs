@@ -10,7 +10,7 @@ use crate::os::{self, Inspected};
 /// How many closed connections are remembered.
 const CLOSED: usize = 256;
 
-/// If a test fails within this time after a request has ended, the request counts as a possible cause.
+/// If a test fails within this time after a request has ended, the request counts as a possible cause of the failure.
 pub(super) const RELATED: Duration = Duration::from_millis(600);
 
 /// The longest normal gap between two readings of the connections. A longer gap means that no test was being watched.
@@ -28,7 +28,7 @@ pub(super) struct Tracked {
     pub(super) plain: Option<Seen>,
 }
 
-/// A request, and the time at which it was last observed in this state.
+/// A request with its status. `at` is the time at which the request was last observed with that status.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seen {
     pub(super) request: Request,

@@ -31,7 +31,7 @@ const DELAYED_ACK: Duration = Duration::from_millis(30);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Status {
     Answered,
-    /// The counters would be the same with and without an answer.
+    /// The counters do not show whether the request was answered: they would be the same in both cases.
     Unclear,
     Unanswered,
 }
@@ -108,9 +108,11 @@ fn by_order(now: &TcpCounters) -> Status {
     match now.sent.age.cmp(&now.received.age) {
         std::cmp::Ordering::Greater => Status::Answered,
         std::cmp::Ordering::Less => Status::Unanswered,
-        // The last send and the last receive fell within one tick of the kernel's clock, which is common on loopback.
+        // The last send and the last receive fell within one tick of the kernel's clock, which is common on loopback. A
+        // send soon after a receive would have set `has_replied`. If that flag is not set, the receive came last.
         _ if !now.has_replied => Status::Answered,
-        // The acknowledgement was delayed, so there was no response: a response would have carried the acknowledgement.
+        // The server's TCP acknowledgement was delayed, so the server sent no response: a response would have carried
+        // the acknowledgement without a delay.
         _ if now.ack_age + DELAYED_ACK <= now.sent.age => Status::Unanswered,
         _ => Status::Unclear,
     }

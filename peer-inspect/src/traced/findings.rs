@@ -108,8 +108,8 @@ fn is_in_idle_pool(actor: &Actor, holder: Option<&Actor>, all: &[Actor]) -> bool
         let [own, others] = [actor, other].map(|it| it.innermost().map(|frame| &frame.function));
         (other.waits_for(WaitKind::Message) || accepts) && own == others
     };
-    // Also check all other threads, because the holder is not found if its guard is a temporary value. `all` lists
-    // threads before tasks.
+    // Also check all other threads, because `holder` is unknown if the lock's guard is a temporary value. `take_while`
+    // finds all threads, because `all` lists threads before tasks.
     let mut threads = all.iter().take_while(|other| actor.is_thread && other.is_thread);
     actor.waits_for(WaitKind::Lock) && (holder.is_some_and(is_idle_colleague) || threads.any(is_idle_colleague))
 }

@@ -44,7 +44,8 @@ pub(super) struct Edge {
 pub(super) struct Holder {
     pub(super) id: Id,
     pub(super) is_guess: bool,
-    /// Whether the holder only waits for more data on the connection. Such a holder does not owe an answer.
+    /// Whether the holder only waits for more data on the connection. Such a holder is not working on a request, so it
+    /// is not expected to send an answer.
     pub(super) is_reader: bool,
 }
 
@@ -100,8 +101,8 @@ impl<'a> Graph<'a> {
 
     fn add_holder(&mut self, id: Id) {
         let actor = self.actor(id);
-        // Do not count a task as the holder of the sender for a reply that it awaits. The task has sent that sender
-        // away with its request, but its memory may still contain a stale copy.
+        // A task that awaits a reply on a `oneshot` channel does not count as holding that channel's sender. The task
+        // has sent the sender away with its request, but its memory may still contain a stale copy.
         let own = actor.wait().filter(|wait| wait.kind == WaitKind::Reply).and_then(|wait| wait.resource);
         for held in &actor.holds {
             let (resource, is_guess) = match *held {
@@ -142,8 +143,8 @@ impl<'a> Graph<'a> {
         let is_connection = matches!(key, Key::Endpoint(..));
         (
             (holder.is_reader, actor.frames.is_empty(), edge.is_some_and(|edge| edge.key == key)),
-            // For a lock, prefer a holder that makes progress, since that explains the wait. For a connection, prefer
-            // the newest request, which is the one that failed.
+            // For a lock, prefer a holder that is active (its progress is not `Progress::None`), since its activity
+            // explains the wait. For a connection, prefer the newest request, which is the one that failed.
             (is_connection || actor.progress == Progress::None, std::cmp::Reverse(stream.filter(|_| is_connection))),
             (holder.is_guess, !actor.is_contended(), edge.is_none(), actor.waits_for(WaitKind::Message)),
         )
@@ -224,8 +225,8 @@ impl<'a> Graph<'a> {
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
-    /// Returns the actors whose waits can never end. A wait with a `WayOut`, such as a timeout, still counts as endless
-    /// if that value is at most `tolerated`.
+    /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout, still counts as
+    /// endless if its `WayOut` is less than or equal to `tolerated`.
     fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
@@ -252,7 +253,8 @@ impl<'a> Graph<'a> {
 /// Returns what else could end an actor's wait if the resource that it mainly waits for never becomes available.
 fn way_out(actor: &Actor) -> Option<WayOut> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
-    // Another task in a `JoinSet` may finish, and semaphore permits may be stored anywhere.
+    // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a semaphore permit may
+    // be stored in a place that the inspection does not see.
     if !actor.waits.iter().all(is_one) || actor.waits_for(WaitKind::JoinAny) || actor.waits_for(WaitKind::Permit) {
         return Some(WayOut::Other);
     }

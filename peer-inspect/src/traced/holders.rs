@@ -56,7 +56,8 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
     let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
     let mut awaited: BTreeSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();
     for actor in &*actors {
-        // A task that waits for a lock may still contain the bytes of an earlier, dropped guard for the same lock.
+        // If a task seems to hold the lock that it waits for, do not count it as the holder. Its memory may still
+        // contain the bytes of an earlier, dropped guard for the same lock.
         let own = actor.awaited_address().filter(|_| !actor.is_thread);
         for resource in actor.resources() {
             if let Resource::Memory(held) = resource

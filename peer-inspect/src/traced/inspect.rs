@@ -71,8 +71,8 @@ impl Inspection {
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
                 movement::watch(&process, &mut node.actors, watched, budget / 2);
                 if sample.is_stopped() {
-                    // In a stopped process, a running task never leaves its thread. Do not report such a task as
-                    // blocking the runtime.
+                    // In a process that a signal has stopped, a task that was being polled stays on its thread
+                    // indefinitely. Do not report such a task as blocking the runtime.
                     node.actors.iter_mut().for_each(|actor| actor.progress = Progress::None);
                 }
                 if let Some((tasks, earlier)) = tasks.zip(earlier) {

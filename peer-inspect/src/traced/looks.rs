@@ -28,8 +28,8 @@ const KEPT: Duration = Duration::from_secs(5);
 /// times the duration of the last snapshot.
 const PART_OF_AGE: u32 = 4;
 const TIMES_COST: u32 = 4;
-/// The upper limit for the pause that `TIMES_COST` gives. On a busy machine, a snapshot takes longer although it uses
-/// no more CPU time.
+/// The upper limit for the pause that is computed from `TIMES_COST`. Without it, the pause would grow on a busy
+/// machine, where a snapshot takes longer although it uses no more CPU time.
 const LONGEST_REST: Duration = Duration::from_millis(600);
 
 /// The maximum size of one node's heap copy, in bytes.
@@ -71,7 +71,7 @@ pub(super) struct Looks {
     /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
     looks: Vec<Look>,
     /// `next` is when the next snapshot for the same request is due. `rested` is when the pause after the last snapshot
-    /// ends. No request gets a snapshot before then, except to complete a pair.
+    /// ends. No snapshot is taken before `rested`, except for the second snapshot of a request.
     next: Option<Instant>,
     rested: Option<Instant>,
     /// The requests that need no snapshot, because they were not sent to a node or have been answered.
@@ -156,7 +156,8 @@ impl Looks {
     fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
         let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
         let earlier = self.looks.iter().rev().find_map(|look| look.memories.get(&pid)?.clone());
-        // Check the budget before `cancels_requests`, because loading the server's symbols also takes memory.
+        // Check the budget before calling `cancels_requests`, because that function loads the server's symbols, which
+        // also takes memory.
         let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 { ceiling } else { budget::left(ceiling) };
         if memory.size() > room.min(LIMIT) {
             return Some(None);

@@ -61,8 +61,9 @@ impl Memory {
         Self { copy: Chunk::of(&bytes, u64::MAX).map(|chunk| (start, Arc::new(chunk))).into_iter().collect(), ..self }
     }
 
-    /// Calls `visit` for the used parts of all heaps and stacks, smallest mapping first. For unused parts, `visit`
-    /// receives an empty slice.
+    /// Calls `visit` with the address and the bytes of each used part of all heaps and stacks, smallest mapping first.
+    /// In a live process, `visit` also receives an empty slice before each batch of `PAGES` pages. It can therefore end
+    /// the scan even within a large unused range.
     pub(super) fn scan(&self, visit: &mut dyn FnMut(u64, &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
         if !self.copy.is_empty() {
             return self.copy.iter().try_for_each(|(start, chunk)| visit(*start, chunk.bytes()));

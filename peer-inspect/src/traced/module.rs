@@ -82,8 +82,8 @@ impl Module {
         self.tasks.get_or_init(|| Mutex::new(TaskTypes::of(self.symbols(), self.units(), self.root())))
     }
 
-    /// Returns whether the module is a Rust program without line tables. If `closely` is set, it is enough that `main`
-    /// has no line tables.
+    /// Returns whether the module is a Rust program without line tables. If `closely` is set, also returns true for a
+    /// Rust program that has line tables, but none for `main`.
     pub(super) fn lacks_lines(&'static self, closely: bool) -> bool {
         self.is_rust()
             && (self.object.section_by_name(".debug_line").is_none() || closely && self.names().lock().root.is_none())

@@ -85,8 +85,8 @@ impl Pace {
     }
 }
 
-/// Records how long each thread has gone without a voluntary context switch. Maps the thread id to the first reading of
-/// the counters after the last such switch, and to the stack pointer if the thread is blocked.
+/// Records how long each thread has gone without a voluntary context switch. Maps each thread id to two values: the
+/// first reading of the counters after the thread's last such switch, and the thread's stack pointer if it is blocked.
 #[derive(Clone, Default)]
 pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
 
@@ -191,8 +191,8 @@ impl Counters {
             waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
         match later.is_runnable {
             true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
-            // Allow one extra voluntary context switch. Sampling woke the thread, and it may not have gone back to
-            // sleep before the first reading.
+            // If the thread was runnable at the first reading, allow one voluntary context switch. Sampling its stack
+            // woke the thread, and it may have gone back to sleep only after that reading.
             false if waits <= u64::from(self.is_runnable) => Progress::None,
             _ => Progress::Moves,
         }

@@ -118,7 +118,8 @@ impl Clients<'_> {
                 let edge = graph.across(client, None).filter(|_| is_served && all.len() < FOLLOWED);
                 if let Some(edge) = edge.filter(|edge| is_busy(chains, *edge)) {
                     let followed = chains.behind_edge(edge);
-                    // A server that only writes to a subscriber also looks busy, so require further evidence.
+                    // A server that only streams data to a subscriber also looks busy. So require further evidence that
+                    // a request is unanswered.
                     let is_idle = |state| matches!(state, Activity::Waits(Some(kind)) if kind.is_idle());
                     let is_handler = followed.actors.first().is_some_and(|id| graph.actor(*id).is_handler);
                     let owes = followed

@@ -146,7 +146,8 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
 }
 
 /// Returns whether the earlier heap copies reveal more about the unanswered requests than the current state does.
-/// Always returns false if the current state has more cycles or stalls, because the report would then omit them.
+/// Always returns false if the current state has more cycles or stalls, because a report that is based on the earlier
+/// copies would omit them.
 fn says_more(earlier: &Hang, now: &Hang) -> bool {
     let shown = |hang: &Hang| -> usize {
         let first = hang.requests.iter().filter_map(|request| request.chain.parties.first());

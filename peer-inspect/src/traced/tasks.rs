@@ -64,8 +64,9 @@ impl TaskTypes {
         Some(*self.layouts.get_mut(&poll)?.get_or_insert_with(|| TaskLayout::of(&mut self.plans.types, poll)))
     }
 
-    /// Returns the layout of any one task type, which is enough because all tasks have the same header. Tries the
-    /// `poll` functions with the lowest addresses, because user code comes first in an executable.
+    /// Returns the layout of any one task type, which is enough because all tasks have the same header. Tries only the
+    /// `poll` functions with the lowest addresses. They most likely belong to user code, which comes first in an
+    /// executable.
     fn header(&mut self) -> Option<Result<TaskLayout, Unreadable>> {
         let polls: Vec<u64> = self.layouts.keys().copied().take(4).collect();
         polls.iter().find_map(|poll| self.layout(*poll).filter(Result::is_ok)).or_else(|| self.layout(*polls.first()?))
@@ -199,12 +200,13 @@ impl Tasks<'_> {
         let (offset, plan) = task.future;
         let mut branches = Walk::new(plans, interned, memory, self.image.start).branches(plan, task.address + offset);
         for branch in branches.iter_mut().filter(|branch| !branch.frames.is_empty()) {
-            // A `JoinHandle` waits for this address.
+            // Record that the task holds its own address, because an actor that awaits the task's `JoinHandle` waits
+            // for that address.
             branch.holds.push(Holding::Sure(Resource::Memory(task.address)));
             branch.spawned = if plans.is_call(plan) { 0 } else { task.spawned() };
         }
-        // Tokio puts a task that has yielded on a separate list of its worker thread. The task's state word does not
-        // mark it as scheduled.
+        // Tokio puts a task that has yielded on a separate list of its worker thread, and the task's state word does
+        // not mark it as scheduled. So recognise such a task by the function that it awaits.
         let yields =
             |branch: &Actor| branch.frames.first().is_some_and(|callee| callee.function.starts_with(library::YIELD));
         let is_scheduled = state & library::NOTIFIED != 0 || branches.iter().any(yields);

@@ -76,7 +76,7 @@ impl Thread {
     }
 
     /// Returns the standard library lock that contains the awaited futex. The writers of an `RwLock` sleep on the
-    /// lock's second word.
+    /// lock's second 32-bit word, so for them the lock begins 4 bytes before the futex.
     fn lock(&self) -> Option<Resource> {
         let offset = if self.is_in("write_contended") { 4 } else { 0 };
         Some(Resource::Memory(self.futex?.checked_sub(offset)?))

@@ -107,8 +107,8 @@ pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
     (connections.all(), now)
 }
 
-/// Returns the snapshots of the test that these nodes belong to. If several tests share them, chooses the test that
-/// uses the most of them.
+/// Returns the snapshots of the test that these nodes belong to. If several tests share these nodes, chooses the test
+/// that uses the largest number of them.
 fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
     let watched = WATCHED.lock();
     let shared = |known: &[u32]| known.iter().filter(|pid| pids.contains(pid)).count();

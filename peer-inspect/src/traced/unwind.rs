@@ -119,7 +119,8 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
 /// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
 fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
-    // The optimizer may inline user code into these functions.
+    // The optimizer may inline user code into these functions, so a thread that is inside one of them may be running
+    // user code.
     let runs = ["tokio::runtime::task::", "core::ops::function"];
     let is_library = |call: &Call| {
         !call.function.contains("::")

@@ -3,7 +3,8 @@
 use std::ffi::{CStr, c_char, c_ulong};
 use std::slice;
 
-/// The size of `mach_header_64`, in 4-byte words. The next constant is the word index of its `sizeofcmds` field.
+/// `HEADER` is the size of `mach_header_64`, in 4-byte words. `SIZE_OF_COMMANDS` is the word index of its `sizeofcmds`
+/// field.
 const HEADER: usize = 8;
 const SIZE_OF_COMMANDS: usize = 5;
 const LC_UUID: u32 = 0x1b;

@@ -244,8 +244,8 @@ pub fn expect_exit() {
     WATCHED.store(0, Ordering::Relaxed);
 }
 
-/// Whether a thread has announced a crash and still waits for the origin's answer. If no crash has been announced, this
-/// also turns off future announcements.
+/// Whether a thread has announced a crash and still waits for the origin's answer. As a side effect, if no crash has
+/// been announced, this function turns off future announcements.
 pub fn has_unseen_crash() -> bool {
     let before = WATCHED.compare_exchange(std::process::id().cast_signed(), 0, Ordering::Relaxed, Ordering::Relaxed);
     before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0

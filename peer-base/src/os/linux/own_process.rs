@@ -38,7 +38,8 @@ pub fn set_session_priority(nice: i32) {
     let _ = fs::write("/proc/self/autogroup", nice.to_string());
 }
 
-/// Whether the kernel kills this process when its parent ends. Each thread has its own setting.
+/// Whether the kernel kills this process when its parent ends. Each thread has its own parent-death signal, and this
+/// function reads that of the calling thread.
 pub fn dies_with_parent() -> bool {
     parent_process_death_signal() == Ok(Some(Signal::KILL))
 }

@@ -54,7 +54,8 @@ thread_local! {
 /// Reports stack overflows of the threads that the standard library spawns from now on. Call it once.
 pub fn report_stack_overflow() {
     handle_stack_overflow();
-    // SAFETY: the name is a C string, and the C library's function of that name has this type. The callback uses no data.
+    // SAFETY: `NAME` is a C string, and the C library's function of that name has the type `Create`. `replace_import`
+    // ignores its data pointer, so that pointer may be null.
     unsafe {
         let found = libc::dlsym(libc::RTLD_DEFAULT, NAME.as_ptr());
         if found.is_null() || IMPORTS.is_empty() {

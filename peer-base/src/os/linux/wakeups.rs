@@ -13,7 +13,8 @@ const EVENT: EventData = EventData::new_u64(0);
 /// The epoll flags for incoming data. They are edge-triggered, so that new bytes wake only one thread.
 const ARRIVAL: EventFlags = EventFlags::IN.union(EventFlags::RDHUP).union(EventFlags::ET);
 
-/// Wakes one waiting thread on request, either immediately or when a connection has input.
+/// Lets threads wait, and wakes one of them on request. The caller chooses whether the wake-up happens immediately, or
+/// when a connection has input.
 pub struct Wakeups {
     epoll: OwnedFd,
     connection: OwnedFd,
@@ -85,8 +86,8 @@ impl Arrivals {
 }
 
 /// Immediately acknowledges the data that a TCP connection has received. The kernel would otherwise delay the
-/// acknowledgement by 40 ms, and Erlang waits for it before sending the next message. The socket option lasts for only
-/// one read.
+/// acknowledgement by 40 ms, and Erlang waits for the acknowledgement before sending the next message. The socket
+/// option `TCP_QUICKACK`, which this function sets, lasts for only one read.
 pub fn acknowledge(socket: &OwnedFd) {
     // This fails if the connection has ended. The error is ignored, since the next read reports the end.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);

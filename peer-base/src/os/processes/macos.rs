@@ -92,8 +92,8 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
 
 /// Returns the environment of a process. It is empty for a program that System Integrity Protection restricts.
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // A failed `sysctl` gives an empty environment only if the process is exiting. Otherwise return `None`, since the
-    // `sysctl` also fails during an `exec`.
+    // If the `sysctl` fails, return an empty environment only if the process is exiting. Otherwise return `None`, since
+    // the `sysctl` also fails during an `exec`.
     arguments_and_environment(pid).map(|(_, environment)| environment).or_else(|| is_exiting(pid).then(Vec::new))
 }
 

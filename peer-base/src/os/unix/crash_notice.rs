@@ -55,8 +55,8 @@ impl CrashNotice {
 
     /// Finds a notice in a node's output. Returns its byte range and the parsed notice.
     pub fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
-        // A fast check, since all console output passes through here. Without optimization, `contains` is much faster
-        // than the search below.
+        // Return early if the first byte of `MARK` is absent, since all console output passes through here. Without
+        // optimization, `contains` is much faster than the search below.
         if !printed.contains(&MARK.as_bytes()[0]) {
             return None;
         }

@@ -16,7 +16,7 @@ pub const PORTABLE: &str = "/peer-portable";
 pub const EXECUTABLE: &str = "node";
 /// The name of the loader in a portable copy.
 pub const LOADER: &str = "ld.so";
-/// The environment variable that lists library directories. The portable copy is its first entry.
+/// The environment variable that lists library directories. The folder of the portable copy is its first entry.
 pub const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
 
 static FOLDER: OnceLock<String> = OnceLock::new();

@@ -50,7 +50,7 @@ impl Alarm {
         }
     }
 
-    /// Rings after `delay`, and then repeatedly until it is set again.
+    /// Makes the alarm signal its thread after `delay`, and then repeatedly until the alarm is set again.
     pub(super) fn set(&self, delay: Duration) {
         // A delay of zero would turn the timer off.
         self.program(delay.max(Duration::from_nanos(1)), RING_AGAIN);
@@ -60,7 +60,7 @@ impl Alarm {
         self.program(Duration::ZERO, Duration::ZERO);
     }
 
-    /// Blocks until the alarm rings. Call it on the thread that the alarm belongs to.
+    /// Blocks until the alarm's signal arrives. Call it on the thread that the alarm belongs to.
     pub(super) fn wait(&self) {
         // SAFETY: `pause` has no arguments. It returns after a signal handler has run.
         unsafe { libc::pause() };

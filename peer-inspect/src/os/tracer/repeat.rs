@@ -20,7 +20,7 @@ const TIMER_SLACK: Duration = Duration::from_millis(50);
 
 /// An interrupted system call that the tracer makes a thread repeat.
 pub(super) struct Repeat {
-    /// The registers with which the call would return if it ended now.
+    /// The registers that the thread would have if the system call returned now, including the call's result.
     call: Call,
     /// The call's original deadline, and the result that it returns on time-out.
     limit: Option<(Instant, i64)>,

@@ -24,10 +24,10 @@ use crate::os::thread::{ThreadStatus, set_of};
 /// threads are blocked. A repeated system call can exceed its time-out by up to this interval.
 const ROUND: Duration = Duration::from_millis(50);
 /// How many threads are sampled per round, in round-robin order. The threads that usually receive signals are sampled
-/// in every round, and do not count.
+/// in every round, in addition to this number.
 const THREADS_IN_TURN: usize = 4;
-/// The maximum number of faults, such as SIGSEGV, that a thread may handle in consecutive rounds. Above this limit, the
-/// tracer detaches from the thread for the duration [`REST`].
+/// The maximum number of faults, such as SIGSEGV, that a thread may handle before a round passes without a fault. Above
+/// this limit, the tracer detaches from the thread for the duration [`REST`].
 const FAULTS: u32 = 100;
 const REST: Duration = Duration::from_millis(250);
 
@@ -62,16 +62,16 @@ pub(super) struct Session {
 
 #[derive(Default)]
 struct Thread {
-    /// Whether the thread is known to belong to the traced process. It may not, because the kernel also attaches the
-    /// tracer to new processes that `clone` creates.
+    /// Whether the thread is known to belong to the traced process. A traced thread can belong to another process,
+    /// because the kernel also attaches the tracer to new processes that `clone` creates.
     is_member: bool,
     /// Whether the thread has reached its exit stop, after which it never stops again.
     has_exited: bool,
     /// Whether a signal has ever interrupted a system call of this thread.
     is_exposed: bool,
     sleep: Sleep,
-    /// The number of faults since the last round without a fault: first the current count, then the count at the
-    /// previous round.
+    /// The number of faults since the last round without a fault. The first value is the current count. The second
+    /// value is the count at the previous round.
     faults: (u32, u32),
 }
 
@@ -267,8 +267,9 @@ impl Session {
             self.leave(None);
         }
         if self.repeats.contains_key(&stop.tid) {
-            // At this point, any signal other than SIGSTOP is a signal that the process ignores. Discard it now.
-            // Otherwise it could reach a handler that the process installs before the signal is delivered.
+            // The thread's system call is being repeated, so any signal here other than SIGSTOP is one that the process
+            // ignores. Discard that signal now. Otherwise it could reach a handler that the process installs before the
+            // signal is delivered.
             let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
             self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
         } else if self.is_leaving {
@@ -327,7 +328,8 @@ impl Session {
             (_, Some(repeat)) => return repeat.at_signal(tid),
             (_, None) => match Call::read(tid).filter(|call| blocking::is_cut_short(tid, call)) {
                 Some(call) if is_needless() => self.begin_repeat(stop, call),
-                // Mark the system call as finished. Otherwise a later SIGCONT would undo the interruption.
+                // This interruption must be kept, so mark the system call as finished. Otherwise the stop for a later
+                // SIGCONT would restart the call.
                 Some(call) => return call.finished().write(tid),
                 None => None,
             },

@@ -174,8 +174,8 @@ impl Entries {
         self.get(id)
     }
 
-    /// Returns the entry that `DW_AT_abstract_origin` refers to, or else the entry itself. For a function that is
-    /// inlined somewhere, only that entry has the names and types.
+    /// Returns the entry that `DW_AT_abstract_origin` refers to, or else `entry` itself. For a function that is inlined
+    /// somewhere, only the abstract origin has the names and types.
     pub(super) fn origin(&self, entry: DwarfEntry) -> DwarfEntry {
         entry.reference(gimli::DW_AT_abstract_origin).and_then(|id| self.get(id)).unwrap_or(entry)
     }

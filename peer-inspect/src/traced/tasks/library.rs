@@ -156,8 +156,8 @@ impl Queue {
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
     let (pointer, part) = types.behind(of, path)?;
     let (offset, field) = types.field(part, fields)?;
-    // If the field is an `Option` of pointers, use the pointer that serves as its discriminant, which is null for
-    // `None`.
+    // If the field is an `Option` of a value that contains pointers, one of these pointers also serves as the
+    // discriminant, and is null for `None`. Use the offset of that pointer.
     Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
 }
 

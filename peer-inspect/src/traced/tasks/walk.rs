@@ -191,7 +191,8 @@ impl<'a> Walk<'a> {
             }
             Meaning::Children(routes) => {
                 let resource = routes.into_iter().try_fold(at, |at, route| self.address(at, route));
-                // Record no wait if the set is empty, since an accept loop may also wait on an empty `JoinSet`.
+                // If the set is empty, `resource` is `None` and no wait is recorded. An accept loop may wait on an
+                // empty `JoinSet` besides its listener.
                 self.waits.push((Wait { kind: WaitKind::JoinAny, resource: Some(Resource::Memory(resource?)) }, name));
             }
             Meaning::Hold(route) => {
