@@ -108,7 +108,8 @@ impl Attributes {
     }
 }
 
-/// Generates code that chooses `yes` if the condition holds, and `before` otherwise.
+/// Generates an expression that evaluates to `yes` if the `cfg` predicate `condition` holds or is absent. Otherwise it
+/// evaluates to `before`, the value that the earlier attributes have produced.
 fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStream) -> TokenStream {
     match condition {
         Some(condition) => quote!(if ::core::cfg!(#condition) { #yes } else { #before }),

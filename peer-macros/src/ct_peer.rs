@@ -91,8 +91,8 @@ fn here() -> TokenStream {
     })
 }
 
-/// Wraps `expression` in a block that imports the `__private` module and contains any compile errors. The expression is
-/// kept even if there are errors, so that the compiler reports no follow-up errors.
+/// Wraps `expression` in a block that imports the `__private` module and emits a compile error for each of `errors`.
+/// The expression is kept even if there are errors, so that the compiler reports no follow-up errors.
 fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> TokenStream {
     let import = path::import(face);
     quote!({ #import #errors #expression })

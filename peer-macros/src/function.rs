@@ -72,8 +72,8 @@ impl Function {
         self.signature.ident.unraw().to_string()
     }
 
-    /// Returns the function's name for use in generated code. The name resolves at the macro call site, but errors
-    /// point to the function.
+    /// Returns the function's name for use in generated code. The identifier has the hygiene of the macro call site,
+    /// but keeps its source location, so that compile errors point to the function.
     pub(crate) fn callee(&self) -> Ident {
         let mut name = self.signature.ident.clone();
         name.set_span(name.span().resolved_at(Span::call_site()));
@@ -176,7 +176,8 @@ impl Function {
         Registered {
             checks: quote!(#(#checks)*),
             requires: quote!(&[#(#inputs),*]),
-            // This function is compiled for every test, so it creates only a single future to keep compile times low.
+            // The compiler builds one `__run` function for every test. To keep compile times low, `__run` creates only
+            // a single future.
             run: quote! {
                 fn __run(_inputs: &#private::Inputs) -> #private::#future<'_> {
                     #private::run(::std::boxed::Box::new(#call), #outcome)
@@ -195,8 +196,8 @@ pub(crate) struct Registered {
     pub(crate) run: TokenStream,
 }
 
-/// Returns the spans of the first and the last token. Both spans resolve at the macro call site, so that lints treat
-/// the code as generated.
+/// Returns the spans of the first and the last token. Both spans keep their source location, but get the hygiene of the
+/// macro call site, so that lints treat the code as generated.
 pub(crate) fn ends(tokens: &impl ToTokens) -> (Span, Span) {
     let mut spans = tokens.to_token_stream().into_iter().map(|token| token.span());
     let first = spans.next().unwrap_or_else(Span::call_site);

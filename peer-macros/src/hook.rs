@@ -36,8 +36,8 @@ const OF_GROUPS: [(&str, &str); 4] = [
     ("end_per_testcase", "EndPerTestcase"),
 ];
 
-/// Generates hook entries for the functions of a group that are hooks by name alone. Such a function is async, is named
-/// like a hook, and has none of this library's attributes.
+/// Generates hook entries for the functions of a group that count as hooks because of their name, without a hook
+/// attribute. Such a function is async, has the name of a hook, and has none of this library's attributes.
 pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Errors) -> TokenStream {
     let functions = Function::all_in(module);
     let is_plain = |function: &Function| {
@@ -45,8 +45,8 @@ pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Er
         function.signature.asyncness.is_some() && !ours.any(|name| function.has_attribute(name))
     };
     let mut entries = TokenStream::new();
-    // An explicit attribute takes precedence. If any function has the hook's attribute, another function with the
-    // hook's name is only a helper.
+    // An explicit attribute takes precedence. For example, if a function has `#[init_per_group]`, then another function
+    // that is named `init_per_group` is an ordinary function, not a hook.
     for (name, moment) in OF_GROUPS.iter().filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
     {
         for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {

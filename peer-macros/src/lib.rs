@@ -80,21 +80,21 @@ pub fn end_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("end_per_suite", "EndPerSuite", arguments.into(), item.into()).into()
 }
 
-/// Expands `peer::ct_peer!`, which passes `$crate` first.
+/// Expands `peer::ct_peer!`. That wrapper macro passes `$crate` before the user's input.
 #[doc(hidden)]
 #[proc_macro]
 pub fn __ct_peer(input: TokenStream) -> TokenStream {
     ct_peer::expand(input.into()).into()
 }
 
-/// Expands `peer::ct_peer_name!`, which passes `$crate` first.
+/// Expands `peer::ct_peer_name!`. That wrapper macro passes `$crate` before the user's input.
 #[doc(hidden)]
 #[proc_macro]
 pub fn __ct_peer_name(input: TokenStream) -> TokenStream {
     ct_peer::expand_name(input.into()).into()
 }
 
-/// Expands the arguments of `peer::main!`, which passes `$crate` first.
+/// Expands the arguments of `peer::main!`. That macro passes `$crate` before the user's arguments.
 #[doc(hidden)]
 #[proc_macro]
 pub fn __suite(arguments: TokenStream) -> TokenStream {

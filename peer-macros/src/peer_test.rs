@@ -124,7 +124,8 @@ fn name_of(attribute: &Attribute) -> String {
     attribute.path().segments.last().map(|last| last.ident.to_string()).unwrap_or_default()
 }
 
-/// Whether another macro generated the function. `helper` is a name that this other macro puts into the body.
+/// Whether another macro generated the function. The check searches the function body for `helper`, an identifier that
+/// occurs in the code that the other macro generates.
 fn was_written_by(function: &Function, helper: &str) -> bool {
     function.body.to_string().contains(helper)
 }

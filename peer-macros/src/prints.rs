@@ -80,7 +80,7 @@ fn wrapped(tokens: TokenStream) -> Option<TokenStream> {
 fn content(before: &[TokenTree], group: &Group) -> Option<TokenStream> {
     match before {
         // Skip nested modules, because they cannot see the import of `peer::__private`. Also skip the input of other
-        // macros, because they may use it as text.
+        // macros, because those macros may turn their input into a string, as `stringify!` does.
         [.., TokenTree::Ident(word), TokenTree::Ident(_)] if word == "mod" => None,
         [.., TokenTree::Ident(word), _, TokenTree::Ident(_)] if word == "macro_rules" => None,
         [path @ .., TokenTree::Ident(name), TokenTree::Punct(bang)]

@@ -27,8 +27,9 @@ pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors
     if closure.inputs.len() != 1 {
         errors.at(closure, format!("the closure receives one `&Member`: write `{key} = |node| ..`"));
     }
-    // Inline the closure's body instead of calling the closure. This lets an `args` list in the body mix types. It also
-    // makes a `?` in the body fail the start of the node.
+    // Inline the closure's body instead of calling the closure. This allows the elements of an `args` list in the body
+    // to have different types. Also, a `?` in the body then returns from the generated code, so that the error fails
+    // the start of the node.
     let (before, value) = match &*closure.body {
         body @ Expr::Block(block) => match &block.block.stmts[..] {
             [before @ .., Stmt::Expr(last, None)] => (before, last),

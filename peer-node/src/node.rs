@@ -107,8 +107,8 @@ impl Node {
     /// [`stopping`] or install a SIGTERM handler.
     ///
     /// If main sets up the shutdown just after this call instead, `Shutdown::Graceful` still waits for that setup. The
-    /// wait ends 500 ms after main first blocks. The kernel can also block a busy thread, so do not rely on more than
-    /// 500 ms.
+    /// wait ends 500 ms after the main thread first blocks. The kernel can block a thread at any time, even one that
+    /// only computes. So finish the setup within 500 ms of this call.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();

@@ -34,9 +34,9 @@ pub enum Members {
 /// A participant, as the scope identifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// The process that calls [`BarrierGate::arrive`] directly.
+    /// The process that owns the scope. It calls [`BarrierGate::arrive`] directly, not through a control connection.
     Origin,
-    /// The name of a peer.
+    /// The node that has this peer name.
     Node(Arc<str>),
 }
 

@@ -129,7 +129,7 @@ impl Error {
         Self::new(ErrorKind::Timeout, operation, what)
     }
 
-    /// Adds the advice to set a longer limit.
+    /// Adds a hint that advises the user to set a longer time limit.
     #[doc(hidden)]
     pub fn timeout_hint(mut self, hint: &'static str) -> Self {
         self.0.timeout_hint = Some(hint);

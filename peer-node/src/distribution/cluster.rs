@@ -78,7 +78,8 @@ pub enum NodeEvent {
     },
 }
 
-/// A [`NodeEvent`], and a flag that says whether the other node timed out. The public event has this fact only as text.
+/// A [`NodeEvent`], and a flag that says whether the other node timed out. `NodeEvent` itself mentions a time-out only
+/// in its `reason` text.
 #[derive(Clone, Debug)]
 pub struct NodeChange {
     /// The event that [`NodeMonitor::next`] returns.
@@ -224,7 +225,8 @@ impl Cluster {
         self.lose(node, None, &DisconnectReason::Other(reason.to_owned()))
     }
 
-    /// Closes the connection to `node`. If `only` is given and is not the current connection, does nothing.
+    /// Closes the connection to `node`. If `only` holds a connection, does nothing unless that connection is still the
+    /// current one to `node`.
     fn lose(&self, node: &Atom, only: Option<&Arc<Connection>>, reason: &DisconnectReason) -> bool {
         let connection = {
             let mut peers = self.peers.lock();
@@ -259,8 +261,8 @@ impl Cluster {
                 continue;
             }
             let connection = self.connection(&node);
-            // `Spawned` is sent together with the next frame, because the function's result often follows within
-            // microseconds.
+            // Hold back the spawn reply (`Spawned`), and send it together with the next frame. The result of the
+            // spawned function often follows within microseconds.
             let is_start = matches!(control, Control::Spawned { .. });
             let send = if is_start { Connection::send_with_next } else { Connection::send };
             let is_supported = !matches!(control, Control::Spawn(_))

@@ -141,8 +141,8 @@ impl Peers {
         self.forget(node);
     }
 
-    /// Removes and returns the connection to `node`. If `only` is given and is not the current connection, returns
-    /// `None`.
+    /// Removes and returns the connection to `node`. If `only` holds a connection that is not the current one to
+    /// `node`, removes nothing and returns `None`.
     pub(super) fn take(&mut self, node: &Atom, only: Option<&Arc<Connection>>) -> Option<Arc<Connection>> {
         let peer = self.nodes.get_mut(node)?;
         let is_meant = |connection: &mut Arc<Connection>| only.is_none_or(|only| Arc::ptr_eq(only, connection));

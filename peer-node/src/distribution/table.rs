@@ -97,7 +97,8 @@ impl Table {
     pub(super) fn reference(&mut self) -> Reference {
         self.last_reference += 1;
         let number = self.last_reference;
-        // The first number of an Erlang reference holds only 18 bits.
+        // An Erlang reference consists of several numbers, and the first of them holds only 18 bits. So split the
+        // counter across three numbers.
         let parts = [number & 0x3_ffff, (number >> 18) & 0xffff_ffff, number >> 50];
         let numbers = parts.iter().map(|part| u32::try_from(*part).unwrap_or_default()).collect();
         Reference { node: self.node.clone(), creation: self.creation, numbers }
@@ -207,8 +208,8 @@ impl Table {
         Vec::new()
     }
 
-    /// Delivers an exit signal. A process that was spawned to run one function has no inbox, so it does not trap exits.
-    /// Such a process ends, unless the reason is `normal`.
+    /// Delivers an exit signal to the inbox of the process `to`. A process that was spawned to run one function is an
+    /// exception, because nothing reads its inbox. The signal ends such a process, unless the reason is `normal`.
     fn exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<Sent> {
         if self.find(to).is_some_and(|process| process.inbox.is_closed()) && !is_atom(&reason, "normal") {
             return self.end(to, &reason);

@@ -90,7 +90,8 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
     true
 }
 
-/// An exit handler. If the process exits before main has called `enter`, this handler shows the output so far.
+/// An exit handler. If the process exits before main has called `enter`, this handler copies the output that the
+/// process has printed so far to the original standard error.
 extern "C" fn show_unentered() {
     if let Some(erlang) = boot::PREPARED.lock().take().and_then(|prepared| prepared.erlang) {
         erlang.show_output();

@@ -1,8 +1,8 @@
 //! The interface through which `peer-runtime` adds its features to a process: starting peers, scopes and tests.
 //!
 //! A server that links only `peer-node` has no extension, and gets the default methods of the trait. `peer-runtime`
-//! registers its extension in a table that the linker builds. A cargo feature would not work, because cargo would also
-//! enable the feature for the server.
+//! registers its extension in a table that the linker builds. A cargo feature of this crate would not work instead:
+//! cargo unifies features, so a feature that the tests enable would also be enabled in the server.
 
 use std::backtrace::Backtrace;
 use std::ffi::OsString;

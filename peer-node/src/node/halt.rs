@@ -18,8 +18,9 @@ use crate::protocol::wire::message::{self, ToOrigin};
 
 /// How long a graceful stop waits for main to register a stop hook or another shutdown mechanism.
 ///
-/// The time normally starts when main reports the node as started. If main has not blocked between that report and the
-/// stop, the time starts when main first blocks.
+/// The time normally starts when main reports the node as started. But on a busy machine, main may not get to run
+/// between that report and the stop request. So if main has not blocked since the report, the time starts only when
+/// main first blocks.
 const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
@@ -49,8 +50,9 @@ static PLAN: Mutex<Plan> = Mutex::new(Plan { hooks: Vec::new(), after_hooks: Aft
 /// snapshot of the main thread, which is used to tell whether main has blocked since the report.
 static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
 static PLANNED: Condvar = Condvar::new();
-/// Whether a graceful stop has begun, and the signal for the tasks that wait for it. A closed semaphore would be shorter,
-/// but reports would suspect those tasks of waiting for a lost permit.
+/// Whether a graceful stop has begun. `STOPPING` wakes the tasks that wait for this flag. A semaphore that is closed at
+/// the stop would need less code. But a failure report would then list the waiting tasks as a possible cause of a hang,
+/// because they would wait for a permit that no task holds.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 static STOPPING: Notify = Notify::const_new();
 
@@ -111,8 +113,8 @@ pub(super) fn find_keeper() {
 /// Kills the other processes in this node's process group. The node leaves the group first, so that it survives and can
 /// exit with its own status.
 ///
-/// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is a different process only
-/// on another machine, or under a wrapper command that stays alive.
+/// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is the keeper unless the
+/// node runs on another machine, or under a wrapper command that stays alive.
 fn end_group() {
     if KEPT.get() == Some(&true) {
         return;
@@ -178,7 +180,8 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
     plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
-        // This future receives `notify_waiters` from its creation on, so no stop is missed after the check.
+        // Create the `Notified` future before checking the flag. It receives every `notify_waiters` call after its
+        // creation, so it cannot miss a stop that begins between the check and the `await`.
         let stopped = STOPPING.notified();
         if !IS_STOPPING.load(Ordering::SeqCst) {
             stopped.await;
@@ -216,12 +219,14 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
 /// If main has only just reported the node as started, gives it time to register a stop hook or a signal handler.
 fn wait_for_main() {
     let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
+    // The deadline that was set when main reported the node as started. It applies only if main has blocked since then.
     // For a server that has been running for a while, this deadline has already passed.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
     let is_unplanned = |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
     loop {
-        // If there is no deadline yet, start it once main has blocked. On a busy machine, main may not have run since
-        // it reported the start. Check in each iteration, because main may first block on the `PLAN` lock.
+        // If there is no deadline yet, set one as soon as main has blocked. Until then, main may not have had a chance
+        // to run since it reported the start, because the machine is busy. Check this in each iteration, because main
+        // may block for the first time during this loop, on the `PLAN` lock.
         deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this loop polls. The wait below also gives the code that installed
         // the handler time to finish its setup.

@@ -45,8 +45,9 @@ impl Lead {
         Ok(Self { incoming: Mutex::new(incoming), wakeups, is_watched, is_waking, followers, joined })
     }
 
-    /// Counts one more follower: either the calling thread, or a thread that it is about to start. The follower must
-    /// then call [`wait`](Self::wait). Returns false if there are already enough followers.
+    /// Increments the number of followers. The new follower is either the calling thread, or a thread that the caller
+    /// is about to start. That follower must then call [`wait`](Self::wait). Returns false if there are already enough
+    /// followers.
     pub(super) fn join(&self) -> bool {
         let mut followers = self.followers.lock();
         if *followers >= FOLLOWERS {

@@ -114,7 +114,8 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             continue;
         }
         // Wake a follower at once if some thread must keep reading, or if there is buffered input or queued output.
-        // That work must not wait until the called function returns.
+        // That work must not wait until the called function returns. Otherwise only release the lead, so that a
+        // follower wakes when more input arrives.
         if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
             lead.pass(incoming);
         } else {
@@ -124,7 +125,8 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             node.out.flush();
         }
         buffers::recycle(frame);
-        // If this thread becomes the leader again, it flushes its reply before it waits for the next frame.
+        // Try to take the lead back. If that succeeds, the queued reply needs no flush here, because `next_frame`
+        // flushes it before it waits for input.
         match lead.take() {
             Some(leader) => incoming = leader,
             None => return node.out.flush(),

@@ -44,7 +44,8 @@ pub(super) fn connect(name: &str, cookie: &str, epmd_port: u16, origin: &[u8]) -
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     let own = encoded::term(&Term::Pid(process.pid().clone()));
-    // Errors are ignored below: an error closes a socket, which ends the node.
+    // The two tasks below ignore errors. A task that fails closes its socket, and the node then exits because it has
+    // lost its control connection.
     io_thread::spawn(async move {
         let _ = tunnel::receive(&received, &mut process).await;
         if std::mem::take(&mut *IS_CLOSING.lock()) {

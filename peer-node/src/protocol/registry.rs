@@ -18,10 +18,11 @@ const SIMILAR: &str = "; similar: ";
 #[linkme::distributed_slice]
 pub static REMOTE_FUNCTIONS: [RemoteFunction];
 
-/// The remote functions that this crate itself defines. The link-time table holds only entries that macros generate.
+/// The remote functions that this library itself defines, in `peer-runtime`. They are kept here because the link-time
+/// table holds only entries that macros generate.
 static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
 
-/// Registers this crate's own remote functions. Call it before `main`.
+/// Registers the remote functions that this library itself defines. Call it before `main`.
 pub fn add(own: &'static [RemoteFunction]) {
     // Ignore a second call, which would register the same functions.
     let _ = OWN.set(own);

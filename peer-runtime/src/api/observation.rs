@@ -1,8 +1,8 @@
 //! Records what a test has observed about a peer, such as its exit status or a failed call.
 //!
-//! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead: a
-//! history records them, or the nemesis or a cleanup receives them. [`is_for_test`] is the only place that tells the
-//! two cases apart.
+//! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead, which
+//! means that the test never sees them: a history records them, or the nemesis or a cleanup receives them.
+//! [`is_for_test`] is the only place that decides whether an error reaches the test or is consumed.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -81,8 +81,8 @@ mod tests {
     use super::*;
     use peer_base::util::threads::block_on;
 
-    /// Whether an error reaches the test if it is received by the test body, by a history, and by a spawned task, in
-    /// that order.
+    /// Whether an error reaches the test's own code, for each of three receivers of the error: the test body, a
+    /// history, and a spawned task.
     fn reaches(consumers: &Consumers) -> [bool; 3] {
         [Poller::Body, Poller::Library, Poller::Unknown].map(|by| block_on(by.runs(async { is_for_test(consumers) })))
     }

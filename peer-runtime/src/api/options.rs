@@ -68,7 +68,8 @@ pub struct StartOptions {
     pub(crate) crashes: Option<Crashes>,
     pub(crate) ports: NamedPorts,
     pub(crate) on: Option<Host>,
-    /// `Some(None)` keeps the peer outside the network of its scope.
+    /// The peer's endpoint in a test network. `None` means that the option is not set. `Some(None)` keeps the peer
+    /// outside the network of its scope.
     pub(crate) network: Option<Option<Endpoint>>,
     pub(crate) exec: Option<Exec>,
     pub(crate) release: Option<String>,
@@ -80,7 +81,7 @@ pub struct StartOptions {
     pub(crate) env: Vec<(OsString, EnvValue)>,
     /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
     pub(crate) clears_env: bool,
-    /// If these options were converted from a `Command`, a setting of that `Command` that peers do not support. Such a
+    /// A setting that peers do not support, found in the `Command` from which these options were converted. Such a
     /// setting makes the start fail.
     pub(crate) unsupported: Option<command::Unsupported>,
     pub(crate) current_dir: Option<PathBuf>,

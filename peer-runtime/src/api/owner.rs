@@ -49,7 +49,8 @@ pub(crate) enum PeerEvent<'a> {
     PanicReceived(&'a str),
     /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. `report` describes the exit.
     Crashed { report: String, at: Instant, is_trap: bool },
-    /// A reason why the test may prove less than it seems to, even if it passes.
+    /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
+    /// The warning is printed even if the test passes.
     Caveat(Caveat),
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.

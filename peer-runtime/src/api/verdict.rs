@@ -67,9 +67,9 @@ impl Ending {
             (_, Reason::Stopped) => Cause::Requested,
             (None, Reason::Exited(0)) => Cause::Finished,
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
-            // A processor trap, such as SIGSEGV, is a failure unless the node had already begun to call `exit`. `exit`
-            // runs the destructors of C libraries while other threads still use those libraries, so a trap at that
-            // point is not the node's fault.
+            // A processor trap, such as SIGSEGV, makes the stop fail. This rule does not apply if the node had already
+            // begun to call `exit`. `exit` runs the destructors of C libraries while other threads still use those
+            // libraries, so a trap at that point is not the node's fault.
             (Some(stop), exit) if exit.is_trap() && !stop.has_halted => Cause::FailedStop,
             (Some(stop), exit) if stop.must_succeed && !GRACEFUL.contains(exit) => Cause::FailedStop,
             (Some(_), _) => Cause::Requested,
@@ -156,13 +156,14 @@ pub(crate) fn judge(facts: Facts<'_>) -> Verdict {
     let (cause, has) = (ending.cause(), |observation| observed.contains(&observation));
     match cause {
         Cause::Requested | Cause::Finished => Verdict::NoCrash,
-        // All peers stop at once when their scope ends, so a peer may fail just because another peer has already
-        // exited.
+        // Ignore an exit during the end of the scope, unless it is a processor trap such as SIGSEGV. All peers stop at
+        // the same time then, so a peer may fail just because another peer has already exited.
         _ if is_late && !ending.exit.is_trap() => Verdict::NoCrash,
         _ if is_tool && has(Observation::Output) && matches!(ending.exit, Reason::Exited(_)) => Verdict::NoCrash,
         _ if has(Observation::ExitStatus) => Verdict::Expected,
-        // This rule covers only crashes. After a failed stop, the reason says only that the peer was stopped, so
-        // reading it does not tell the test about the failure.
+        // If the test has read the reason why the peer is down, a crash counts as expected, but a failed stop does not.
+        // After a failed stop, that reason says only that the peer was stopped, so it does not tell the test about the
+        // failure.
         Cause::Crash if has(Observation::Reason) => Verdict::Expected,
         _ if policy == Crashes::Ignore => Verdict::Ignored,
         Cause::Crash if has(Observation::Error) => Verdict::Excused,

@@ -15,7 +15,8 @@ pub(crate) const ROOT: u64 = 0;
 pub enum Target {
     /// The mailbox of this name at the other end of the connection.
     Name(String),
-    /// A specific mailbox, which may be in any process.
+    /// A specific mailbox, which may be in any process. `home` is the id of that process, and `table` is the id of the
+    /// mailbox table of one of its scopes.
     Address { home: u128, table: u64, name: String },
     /// A process on an Erlang node, given as a pid or as a registered name with a node name.
     Term(Term),

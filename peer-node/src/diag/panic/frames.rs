@@ -22,8 +22,8 @@ impl Frames {
         text(&self.0.to_string(), false)
     }
 
-    /// Whether the user's code caught the panic. Returns false if a library that runs threads, tasks or requests caught
-    /// it.
+    /// Whether the user's code caught the panic, that is, whether it called the innermost `catch_unwind` on the stack.
+    /// Returns false if a library caught the panic, such as one that runs threads, tasks or requests.
     pub(super) fn is_caught(&self) -> bool {
         is_caught(&parse(&self.0.to_string(), ""))
     }

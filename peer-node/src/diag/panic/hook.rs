@@ -46,8 +46,8 @@ pub fn have_happened() -> bool {
     HAPPENED.load(Ordering::Relaxed) > 0
 }
 
-/// Finds the newest record with this message that is not caught yet, and marks it as caught. Prefers a record of the
-/// calling thread.
+/// Among the recorded panics that have this message and are not yet marked as caught, finds the newest one and marks it
+/// as caught. A panic of the calling thread takes precedence over those of other threads.
 pub(super) fn catch(message: &str) -> Option<Record> {
     let own = thread::current().id();
     let mut records = RECORDS.lock();
@@ -123,8 +123,8 @@ impl RecordingHook {
     }
 
     fn panicked(&self, info: &PanicHookInfo<'_>) {
-        // Notify the failure observer first, while the state is still as it was at the panic. Capturing the backtrace
-        // may block.
+        // Call the callback of `failure::observe` first, so that it sees the state at the time of the panic. Capturing
+        // the backtrace may block, and the state could change meanwhile.
         failure::met();
         let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, SystemTime::now());
         let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);

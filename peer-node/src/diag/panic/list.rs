@@ -35,8 +35,8 @@ impl<'a> Listed<'a> {
         let mut fields = line.splitn(5, '\t');
         let mut number = || fields.next()?.parse::<u64>().ok();
         let (number, at, written) = (number()?, Duration::from_micros(number()?), Duration::from_micros(number()?));
-        // `written` comes from the node's clock, which may differ from the local clock. So clamp it to the period
-        // between the request and now.
+        // `written` is the time at which the node wrote this line. It comes from the node's clock, which may differ
+        // from the local clock. So clamp it to the period between the request and now.
         let since = UNIX_EPOCH.checked_add(written)?.max(asked).elapsed().unwrap_or_default();
         Some(Self {
             number,

@@ -41,8 +41,9 @@ impl Incoming {
         }
     }
 
-    /// Sends a TCP acknowledgement at once if the origin delays its next message until the previous message is
-    /// acknowledged. This is needed only for messages that get no reply, because a reply carries the acknowledgement.
+    /// Sends a TCP acknowledgement at once, if the origin uses Nagle's algorithm. Such an origin delays its next
+    /// message until the previous message is acknowledged. This is needed only for messages that get no reply, because
+    /// a reply carries the acknowledgement.
     pub(crate) fn acknowledge(&self) {
         if self.stream.is_delayed() {
             os::acknowledge(&self.fd);

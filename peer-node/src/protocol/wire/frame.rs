@@ -80,8 +80,9 @@ impl Stream {
         &mut self.buffer[self.end..]
     }
 
-    /// Returns the size to which a full buffer grows: the size that the current frame needs, but at most 8 times the
-    /// bytes received so far.
+    /// Returns the size to which a full buffer grows. If the length prefix of the current frame announces more bytes
+    /// than the buffer holds, the result is the size of that frame, but at most 8 times the current buffer size.
+    /// Otherwise the buffer doubles.
     fn larger(&self) -> usize {
         let has = self.buffer.len();
         let promised = match self.buffer[self.start..self.end].first_chunk::<PREFIX>() {

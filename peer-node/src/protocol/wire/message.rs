@@ -126,8 +126,8 @@ pub enum ToPeer<'a> {
     Seen,
     /// Asks for the stacks of all threads. The reply's payload holds the stacks.
     Stacks { seq: u64 },
-    /// The answer to an I/O request from an Erlang node. The payload is two terms that identify the request, followed
-    /// by the reply.
+    /// The origin's answer to a [`ToOrigin::IoRequest`], a request in Erlang's I/O protocol. The payload is two terms
+    /// that identify the request, followed by the reply.
     IoReply,
 }
 
@@ -169,8 +169,8 @@ pub enum ToOrigin<'a> {
     Withdraw { id: u64 },
     /// An Erlang function raised an exception. The payload is the reason and the stack trace.
     Raised { seq: u64, class: &'a str },
-    /// An I/O request from an Erlang node. The payload is two terms that identify the request, followed by the request
-    /// itself.
+    /// A request in Erlang's I/O protocol, such as a request to print text. The payload is two terms that identify the
+    /// request, followed by the request itself.
     IoRequest,
 }
 

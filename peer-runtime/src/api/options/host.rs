@@ -141,8 +141,8 @@ impl Host {
         self
     }
 
-    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. `placed` is the
-    /// `Host::placed()` value for which this host was chosen.
+    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when this host, an entry
+    /// of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed` is that placeholder.
     pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
         Self { timeout: placed.timeout, ..self.clone() }.args(&placed.args)
     }

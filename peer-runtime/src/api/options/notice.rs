@@ -129,7 +129,7 @@ impl BootNotices {
         match io_thread::within(Deadline::of_user(timeout), self.receiver.recv()).await {
             Some(Some(notice)) => Ok(notice),
             None => Err(Error::timeout("waiting for a boot notice", timeout, "peer started or failed")),
-            // Cannot happen: this receiver holds a sender of its own.
+            // Cannot happen: `self` also holds a sender of the channel, so the channel never closes.
             Some(None) => Err(Error::new(ErrorKind::Io, "waiting for a boot notice", "the channel is closed")),
         }
     }

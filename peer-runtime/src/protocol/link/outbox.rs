@@ -21,7 +21,8 @@ use crate::os;
 /// and the I/O thread writes them in batches.
 const ALONE: usize = 2;
 
-/// Written bytes are removed from the front of a non-empty queue only when there are more than this many.
+/// While the queue still holds unwritten bytes, the written bytes at its front are removed only if there are more than
+/// this many of them.
 const KEPT: usize = 1 << 20;
 
 #[derive(Debug, Default)]
@@ -151,8 +152,9 @@ impl Outbox {
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;
                 if state.sent > KEPT.max(state.queue.len() / 2) {
-                    // Remove the written bytes now, because the queue may never become empty. Waiting until half of it
-                    // is written keeps the total copying linear.
+                    // Remove the written bytes now, because the queue may never become empty. Each removal copies the
+                    // remaining bytes to the front. Waiting until half of the queue is written keeps the total cost of
+                    // these copies linear in the number of bytes sent.
                     let sent = std::mem::take(&mut state.sent);
                     state.queue.drain(..sent);
                 }
@@ -161,8 +163,8 @@ impl Outbox {
                     ready.clear_ready();
                     continue;
                 }
-                // Allow direct writes again now that the queue is empty. Otherwise a sender that only casts would never
-                // get them back, because casts get no replies.
+                // Allow direct writes again now that the queue is empty. Otherwise only data from the peer would reset
+                // this counter. Casts get no replies, so a sender that only casts could never write directly again.
                 state.unheard = 0;
                 state.sent = 0;
                 buffers::clear(&mut state.queue);

@@ -84,11 +84,11 @@ impl Listener {
                 arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
                     Ok(()) => (failing, pause) = (None, None),
                     Err(error) => {
-                        // This process is most likely out of file descriptors. Pause, so that it has time to close
-                        // some.
+                        // This process is most likely out of file descriptors. Pause before the next `accept`, so that
+                        // other code in the process has time to close some descriptors.
                         pause = Some(ACCEPT_AGAIN);
-                        // Count the failure only if a connection is pending. Without a free descriptor, `accept` fails
-                        // even if there is none.
+                        // Count the failure only if a connection is pending. Without a free file descriptor, `accept`
+                        // fails even if no client is waiting.
                         failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
                         if failing.is_some_and(|until| until.left().is_zero()) {
                             return Err(AcceptError { error, _socket: None });

@@ -20,7 +20,7 @@ const TABLES: [&str; 2] = ["linkme_SUITES", "linkme_HOOKS"];
 /// The link-time table that is present in every executable that contains this crate.
 const FUNCTIONS: &str = "linkme_REMOTE_FUNCTIONS";
 
-/// The numbers of the variants `ToPeer::Boot` and `ToOrigin::Panic`.
+/// The tags with which postcard encodes the enum variants `ToPeer::Boot` and `ToOrigin::Panic`.
 const BOOT: u8 = 0;
 const PANIC: u8 = 3;
 

@@ -20,8 +20,8 @@ pub(crate) const DESCRIPTORS: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum ToKeeper {
-    /// The first message. It carries the pid of the origin, and the pid of the test runner that the origin must not
-    /// outlive.
+    /// The first message. It carries the pid of the origin. If the origin must not outlive its parent, the test runner,
+    /// `runner` holds the pid of that parent.
     Keep {
         origin: u32,
         runner: Option<u32>,
@@ -34,7 +34,8 @@ pub(crate) enum ToKeeper {
         request: ProcessRequest,
     },
     /// The origin has received an interrupt and is shutting down cleanly. The same interrupt may have killed the test
-    /// runner above it.
+    /// runner, which is the origin's parent. So the keeper gives the origin more time than usual to exit after the
+    /// runner has died.
     Interrupted,
 }
 

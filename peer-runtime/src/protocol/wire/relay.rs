@@ -15,7 +15,8 @@ pub(crate) const RELAY: &str = "--peer-relay=1";
 /// The argument for the first process of a container. That process adds its libraries to the library path, and then
 /// becomes the relay.
 pub(crate) const PORTABLE_RELAY: &str = "--peer-relay=portable";
-/// The path of a spare file system in each container. The relay uses it if it cannot write or execute files in `/tmp`.
+/// The path of a tmpfs that is mounted in each container as a fallback. The relay uses it if it cannot write or execute
+/// files in `/tmp`.
 pub(crate) const SPARE_DIRECTORY: &str = "/peer-tmp";
 /// The argument that makes a process exit with status 0, which proves that the host can load the executable.
 pub(crate) const PROBE: &str = "--peer-relay=probe";
@@ -146,7 +147,8 @@ pub(crate) struct RelayHello {
     pub(crate) protocol: u32,
     /// The parent directory of the node directories on the host.
     pub(crate) directory: OsString,
-    /// The directory of the portable copy of the executable, if the relay runs from such a copy.
+    /// The directory of the portable copy, if the relay runs from such a copy. A portable copy is one directory with
+    /// the origin's executable, its dynamic loader and all its libraries.
     pub(crate) portable: Option<String>,
     /// The directory for copied programs.
     pub(crate) programs: OsString,

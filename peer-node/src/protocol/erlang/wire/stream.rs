@@ -217,8 +217,9 @@ impl Decoder {
         Some(if (1..=limit).contains(&length) { 2 * length + 2 * AROUND } else { 0 })
     }
 
-    /// Extracts a complete term, or the text before it, from the buffered nibbles. An invalid length or checksum means
-    /// that the first nibble was text.
+    /// Extracts a complete term, or the text before it, from the buffered nibbles. If the length or the checksum is
+    /// invalid, no term starts at the first nibble. That nibble is then converted back to text, and the search
+    /// continues at the next nibble.
     fn settle(&mut self, limit: usize) -> Found {
         self.item.clear();
         self.is_unsettled = false;

@@ -30,8 +30,8 @@ impl Drop for Closure {
 
 #[derive(Clone)]
 pub(crate) struct Check {
-    /// Asserting unwind safety is sound: a panic fails the start, so no code sees the state that the panic leaves
-    /// behind.
+    /// The user's closure. `AssertUnwindSafe` is sound here: a panic in the closure fails the start, so no code sees
+    /// the state that the panic leaves behind.
     closure: Arc<AssertUnwindSafe<Closure>>,
     written_at: &'static Location<'static>,
     /// The address of the peer, which the closure receives.
