@@ -11,7 +11,8 @@ use peer_node::protocol::wire::message::{self, ToPeer};
 use super::incarnation::Incarnation;
 use super::timeline::ActivityKind;
 
-/// Maximum size in bytes of a barrier message without its text. The frame limit is always at least 4,096 bytes.
+/// The bytes of a frame that are reserved for a barrier message apart from its error text and console output. The frame
+/// limit is always at least 4,096 bytes, so there is room left for the text.
 const REST: usize = 2_048;
 
 pub(super) fn arrive(

@@ -298,7 +298,8 @@ async fn spawn(
     let spawned = match host {
         Some(host) => {
             // Two different launcher commands may lead to the same machine. So unless the host has a known name, pass
-            // the peer's name without its location. The keeper on that machine can then detect a name clash.
+            // the plain peer name, without the location that `reserved` includes. The keeper on that machine can then
+            // detect that two peers have the same name.
             let is_named = location.as_ref().is_some_and(Location::is_named);
             host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
         }

@@ -31,8 +31,8 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             io_thread::arrived().await;
         }
         let condition = record(peer, of_process);
-        // Restart the deadline when a crash handler is first seen. An earlier sign of a crash may have used up part of
-        // the time, and the handler should get all of it.
+        // Restart the deadline when the process is first seen in a crash handler. An earlier sign of a crash may have
+        // used up part of `LOOK_AT_CRASH`, and the handler should get the full time to finish.
         if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
@@ -40,8 +40,8 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             return condition;
         }
         if deadline.left().is_zero() {
-            // The deadline has passed, but retry in one case: an earlier check found a crash handler, and this check
-            // merely failed to stop the handler's thread.
+            // The deadline has passed, but retry in one case: an earlier check found a thread in a crash handler, and
+            // this check is inconclusive (`Suspect`) only because it could not stop that thread to inspect it.
             if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
                 return condition;
             }

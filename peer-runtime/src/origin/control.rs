@@ -126,8 +126,9 @@ impl Control {
         let reason = ending.reason().clone();
         self.debug(&format!("down: {reason}"));
         drop(self.reservation);
-        // A failed restart does not count as a report of the exit. The caller of `restart` already has a handle to the
-        // peer, so it may ignore the error or drop the future.
+        // Decide whether the failed boot already reports this exit to the test. The error of a failed restart does not
+        // count: the caller of `restart` already has a handle to the peer, so it may ignore the error or drop the
+        // future.
         let is_reported = match self.waiter {
             Some(BootWaiter::Start { .. }) => !self.is_restart,
             Some(BootWaiter::Notify(_)) => true,

@@ -76,8 +76,9 @@ fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -
     }
 }
 
-/// Returns the crash policy that the options select. Unless `crashes` is set, OTP's option `peer_down` replaces the
-/// default check for crashes.
+/// Returns the crash policy that the options select, or `None` for the default policy. The option `crashes` takes
+/// precedence. Without it, the result is `Crashes::Ignore` if OTP's option `peer_down` already decides how this exit is
+/// handled.
 fn policy(options: &StartOptions, cause: Cause, has_started: bool) -> Option<Crashes> {
     let is_replaced = match (options.peer_down, cause) {
         (None, _) | (Some(PeerDown::Crash), Cause::FailedStop) => false,

@@ -52,7 +52,7 @@ impl Identity {
         self.os_pid.load(Ordering::Relaxed)
     }
 
-    /// Returns the peer's `HostLease` on its host, if the options name a host.
+    /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer runs on this machine.
     pub(crate) fn host_lease(&self) -> Option<HostLease> {
         HostLease::of(&self.options)
     }

@@ -18,9 +18,10 @@ const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones.
 ///
-/// A peer that was killed by a signal had no time to stop its children, so fewer descendants count as leaks. If the
-/// peer is a node, only descendants outside its process group count. If it is not a node, none count, because it may
-/// have put each child in a separate group. A process that survived SIGKILL is always reported.
+/// A peer that was killed by a signal (`orderly` is false) had no time to stop its children, so fewer descendants count
+/// as leaks. For a killed node, only the descendants outside its process group count. For a killed peer that is not a
+/// node, no descendants count, because such a program may put each child in a separate process group. A process that
+/// survived SIGKILL is always reported.
 pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     if !peer.process.has_ended() {
         return;

@@ -95,7 +95,7 @@ impl Life {
         let mut status = self.status.lock();
         let (done, wait) = oneshot::channel();
         if std::mem::take(&mut status.is_kept) {
-            let _ = done.send(()); // Cannot fail: `wait` is here.
+            let _ = done.send(()); // Cannot fail, because the receiver `wait` is still alive.
         } else if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
             return Err(status.clone());
         } else {

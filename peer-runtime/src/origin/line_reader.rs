@@ -55,7 +55,7 @@ impl Splitter {
 
     /// Consumes `bytes` without reporting any lines, and keeps only the incomplete last line.
     pub(super) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
-        // `contains` is much faster than a search for a position.
+        // Check for a line break first, because `contains` is much faster than the search for its position below.
         if bytes.contains(&b'\n') {
             self.unfinished[source as usize] = None;
             bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();

@@ -51,7 +51,7 @@ impl Output {
             text.push_str(&String::from_utf8_lossy(&piece.bytes));
             ends.push((text.len(), piece.time));
         }
-        // `contains` is much faster than a search for positions.
+        // Check for a match first, because `contains` is much faster than `match_indices`.
         for (at, _) in text.contains(START).then(|| text.match_indices(START)).into_iter().flatten() {
             if let Some(location) = text[at..].lines().next().and_then(printed_location) {
                 first.entry(location.to_owned()).or_insert(ends[ends.partition_point(|(end, _)| *end <= at)].1);

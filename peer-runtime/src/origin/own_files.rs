@@ -42,8 +42,8 @@ fn source(file: &CopiedFile) -> Source {
 pub(super) struct Kept {
     /// The note to show on the console.
     pub(super) note: String,
-    /// The first file that was not copied although the test has changed or added it since the last copy. The peer
-    /// therefore lacks the version that the test intended.
+    /// The first file that the test has changed or added since the last copy, but that was not copied. The peer
+    /// therefore lacks the version of that file that the test intended.
     pub(super) outdated: Option<PathBuf>,
 }
 

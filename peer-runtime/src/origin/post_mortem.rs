@@ -41,8 +41,8 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
 /// Records where the main thread of a server is stuck after its boot has timed out. Call this before the server is
 /// killed.
 pub(super) async fn find_hang(peer: &Incarnation) {
-    // Skip a process that is not traced with ptrace. Either it runs none of the user's code, or its stack cannot be
-    // sampled.
+    // Skip a process that is not traced with ptrace. Such a process either runs none of the user's code, or does not
+    // allow its stack to be sampled.
     if !peer.process.is_traced() {
         return;
     }

@@ -259,9 +259,9 @@ impl StateMachine {
                 vec![Action::Wait(KILLED)]
             }
             Phase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
-            // Close the control connection only now that SIGKILL has had time to act. Closing it earlier could make the
-            // peer see the end of its input and exit by itself. Closing it now still reaches a process that cannot be
-            // killed.
+            // Close the control connection only now that SIGKILL has had time to act. If it were closed earlier, the
+            // peer could see the end of its input and exit by itself. The close is still useful now, because it can end
+            // a process that the signal could not kill.
             Phase::Killing { is_first_wait: first @ true, .. } => {
                 *first = false;
                 vec![Action::CloseLink, Action::Wait(KILLED - FIRST_CHECK)]

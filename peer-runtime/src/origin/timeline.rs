@@ -60,7 +60,8 @@ impl History {
         if all.len() == KEPT {
             all.pop_front();
         }
-        // Give an exit no duration, because the origin may learn of the exit only after the test has failed.
+        // Record an exit with a duration of zero. The origin may learn of the exit only after the test has failed, and
+        // the test's timeline omits activities that end after its failure.
         let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
         all.push_back(Activity { kind, name, since, took });
     }

@@ -21,7 +21,8 @@ unsafe extern "C" {
 /// The return addresses of the calling thread, innermost first. Reads no debug information.
 pub(crate) fn callers() -> Vec<usize> {
     unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
-        // SAFETY: the unwinder passes a valid frame, and the pointer that `callers` gave it.
+        // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that `callers` passed to
+        // the unwinder.
         unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetIP(frame)) };
         0
     }

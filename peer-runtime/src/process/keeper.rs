@@ -98,8 +98,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             return Ok(());
         }
         if !ready[0] {
-            // Kill the origin only when no request is pending, because a pending request may report an interrupt and
-            // extend the grace period.
+            // Kill the origin only when no request is pending. A pending request may report an interrupt, which extends
+            // the delay before the kill.
             if left.is_zero() {
                 return handle.signal(Signal::KILL);
             }
@@ -119,7 +119,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                         return handle.signal(Signal::KILL);
                     }
                 }
-                // The sender is not the parent of this process, so stop serving.
+                // The origin that the request names is not the keeper's parent process, so stop serving.
                 ToKeeper::Keep { .. } => return Ok(()),
                 ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
                 ToKeeper::Process { tag, request } => match request {

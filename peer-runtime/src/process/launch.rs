@@ -58,8 +58,9 @@ pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     args.extend(options.args.iter().cloned());
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
-        // Without the `SELF` argument, the process would run `main` instead of becoming a node. The `MAIN` argument is
-        // not checked in this way, because a wrapper command may embed it in another argument.
+        // Check that `post_process_args` has kept the `SELF` argument. Without it, the process would run `main` instead
+        // of becoming a node. The `MAIN` argument is not checked, because a wrapper command may embed it in another
+        // argument.
         if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
             let problem = format!("the argument `{SELF}` is missing, without which the process does not become a node");
             return Err(Error::bad_option(format!("`post_process_args` returned {args:?}: {problem}")));

@@ -89,7 +89,8 @@ fn failed(error: &io::Error) -> Error {
 
 /// Whether a server can listen on the port, at any address of this machine, by TCP and by UDP.
 ///
-/// Checks without `SO_REUSEADDR`, since not every server sets it: a port with connections in TIME_WAIT is not free.
+/// The check binds without `SO_REUSEADDR`, because not every server sets that option. A port that has connections in
+/// TIME_WAIT therefore does not count as free.
 fn is_free(port: u16) -> io::Result<bool> {
     // Avoid binding a UDP socket if possible. If another thread spawns a child process now, the child inherits the
     // socket until its `exec`. During that time, the server could not bind the port.
@@ -129,8 +130,9 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
 /// Returns all ports that may be leased. If possible, these lie above the well-known services and below the ephemeral
 /// range.
 ///
-/// Ephemeral ports are avoided because an outgoing connection could take one while its node restarts. Higher ports are
-/// avoided because servers such as Redis refuse them: they add an offset to get a second port.
+/// Ephemeral ports are avoided because an outgoing connection could take a leased port while the node that listens on
+/// it restarts. Ports above the ephemeral range are avoided because servers such as Redis refuse them: such a server
+/// adds an offset to its port to get a second port.
 fn ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| select(&os::ephemeral_ports().unwrap_or(EPHEMERAL), &os::reserved_ports()))

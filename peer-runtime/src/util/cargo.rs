@@ -30,8 +30,8 @@ pub(crate) fn target_dir(program: &Path) -> Option<&Path> {
 /// The directory of the profile in which cargo built `program`, such as `target/debug`.
 pub(crate) fn profile_dir(program: &Path) -> Option<&Path> {
     let folder = program.parent()?;
-    // Recognize a test executable by `deps` and the hash in its name, since a copied target directory may lack the
-    // hidden files that mark a profile.
+    // Recognize a test executable by its parent directory `deps` and by the hash in its file name. `is_profile` is not
+    // enough, because a copied target directory may lack the hidden files that mark a profile directory.
     if folder.ends_with("deps") && program.file_stem().is_some_and(|stem| stem != &*name::of_program(program)) {
         return folder.parent();
     }
@@ -121,7 +121,8 @@ pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
 pub(crate) fn build_command(program: &Path) -> Option<String> {
     let (name, folder) = (program.file_name()?.to_str()?, program.parent()?);
     let (kind, folder) = if folder.ends_with("examples") { ("example", folder.parent()?) } else { ("bin", folder) };
-    // A profile that was never built has no directory, so also check whether the parent is a target directory.
+    // A profile that was never built has no directory, so also check whether the parent of `folder` is a target
+    // directory, which contains `.rustc_info.json`.
     let is_in_target = is_profile(folder) || folder.with_file_name(".rustc_info.json").is_file();
     let mut flags = match folder.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),

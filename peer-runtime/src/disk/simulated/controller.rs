@@ -125,8 +125,8 @@ impl Controller {
         {
             self.fail(error);
             if disk::is_plain_sync(&call.notification) {
-                // It is unknown which file is being synced. Queue the system call anyway, so that sync faults still
-                // apply to it.
+                // The error has left it unknown which file the system call syncs. Queue the system call anyway, so that
+                // sync faults still apply to it.
                 let (call, since) = (call.clone(), Instant::now());
                 self.pending.push_back(PendingSync { call, effects: Vec::new(), path: ".".into(), since });
             } else {

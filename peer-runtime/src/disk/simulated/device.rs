@@ -61,8 +61,8 @@ impl Device {
         Ok(spawned)
     }
 
-    /// Receives the intercepted system calls. This thread must do nothing slow: while a system call waits to be
-    /// received here, a signal can interrupt it.
+    /// Receives the intercepted system calls. This thread must do nothing slow, because a signal can interrupt the
+    /// peer's system call until this thread has received the call.
     fn listen(&self, listener: &Arc<Listener>) {
         loop {
             let call = match listener.next() {

@@ -126,8 +126,8 @@ impl Faults {
         self.off.take().inspect(FaultBand::end);
         self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
         let node = || self.peer.clone();
-        // Keep one caveat for all power losses, and withdraw it permanently once any of them finds files. It is normal
-        // for some power losses to happen before the peer has written anything.
+        // Keep one warning for all power losses, and withdraw it permanently once any power loss finds files in the
+        // directory. It is normal for some power losses to happen before the peer has written anything.
         let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(node())));
         if loss.had_files() {
             no_file.withdraw();

@@ -122,8 +122,9 @@ impl Image {
     }
 
     /// Handles files that were created with `O_SYNC` outside the peer's directory and may have been moved into it.
-    /// Their inodes are unknown, so any never-synced file in the directory could be one of them. If such a move is
-    /// possible, all never-synced files are therefore treated as durable.
+    /// Their inodes are unknown, so any never-synced file in the directory could be one of them. A move is ruled out
+    /// only if each of these paths was created once and still holds a file. Otherwise, all never-synced files are
+    /// treated as durable.
     fn keep_possible_imports(&mut self) -> io::Result<()> {
         if std::mem::take(&mut self.created_elsewhere).iter().all(|(path, times)| *times == 1 && path.is_file()) {
             return Ok(());

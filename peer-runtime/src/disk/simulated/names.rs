@@ -212,8 +212,9 @@ impl Update<'_> {
             }
         }
         if links.is_empty() {
-            // The inode has left the peer's directory. If it is a directory, settle its former children, so that files
-            // that were moved out of it survive.
+            // The inode has left the peer's directory. If it is a directory, remove its durable entries, which settles
+            // its former children. A file that was moved from it to another place in the peer's directory then survives
+            // a power loss.
             let children: Vec<OsString> = self.names.children(inode.id).map(|(name, _)| name.clone()).collect();
             for name in children {
                 self.assign(inode, &name, None);

@@ -135,8 +135,8 @@ impl Network {
 
     /// Returns the namespaces of `host`, which the peer `name` will join.
     ///
-    /// This also creates all other reserved hosts. A connection to a host whose peer has not started yet is then
-    /// refused immediately.
+    /// This also creates the namespaces of all other reserved hosts. A connection to a host whose peer has not started
+    /// yet is then refused immediately.
     pub(super) fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);

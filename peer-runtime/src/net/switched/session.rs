@@ -109,8 +109,8 @@ impl Session {
         unblocked(run).await
     }
 
-    /// Activates a rule, and returns its number. `show` receives the band that represents the fault on the report's
-    /// timeline. The band is labelled `text`, and covers the peers on `hosts`.
+    /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span that represents the
+    /// fault on the report's timeline. That time span is labelled `text`, and covers the peers on `hosts`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,

@@ -61,14 +61,14 @@ impl Snapshot {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
     }
 
-    /// Returns the last error that a remote function of the peer returned. Returns `None` if the error has no content
-    /// to search for in the test's failure message.
+    /// Returns the last error that a remote function of the peer returned. The report searches the test's failure
+    /// message for that error, so this returns `None` if the error has no content to search for.
     pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
         self.last_err.as_ref()?.decode()
     }
 
-    /// Whether this peer is named `name` and has crashed. Only the process that the peer was running at time `at`
-    /// counts, and it must have crashed by time `until`.
+    /// Whether this peer is named `name`, and the process that it was running at time `at` has crashed. If that process
+    /// is the peer's current one, it must have crashed by time `until`.
     pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),

@@ -89,8 +89,8 @@ struct Control {
 }
 
 impl Control {
-    /// Reports a node that has missed its ticks (Erlang's heartbeats), which makes the origin kill the node. Otherwise
-    /// the node would exit with status 0, as if it had finished normally.
+    /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The origin then kills
+    /// the node. Without this report, the node would exit with status 0, as if it had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
         if let NodeChange { event: NodeEvent::Down { node, reason }, was_silent: true } = change
             && self.node == Some(node)

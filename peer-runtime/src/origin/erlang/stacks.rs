@@ -12,9 +12,10 @@ use serde::{Deserialize, Serialize};
 use super::calls::call;
 use crate::origin::incarnation::Incarnation;
 
-/// Erlang code that lists the processes that run all other calls, oldest first. The code itself runs as a call, so it
-/// looks for processes like its own. Such a process is monitored by the same process. If the control connection is
-/// Erlang distribution, it has the same group leader instead.
+/// Erlang code that lists the processes that run the other calls in flight, oldest first. This code itself runs as a
+/// call, so it looks for processes that resemble its own process: they have the same initial call, and the same process
+/// monitors them. If the control connection is Erlang distribution, the code compares the group leader and the node of
+/// the monitoring process instead of that process's pid.
 const CALLS: &str = "
     Kind = fun(P) ->
         case process_info(P, [initial_call, group_leader, monitored_by]) of

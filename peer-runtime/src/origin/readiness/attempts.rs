@@ -26,7 +26,7 @@ use crate::process::launch;
 /// Time limit for one run of a `Ready::Probe` command, for one HTTP request, and for the first call of a `Ready::Check`
 /// closure.
 const ATTEMPT: Duration = Duration::from_secs(5);
-/// Pause between two attempts that put little load on the program.
+/// Pause between two readiness checks, if each check puts little load on the program.
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
 /// Pause between two readiness checks, if each check starts a process or may add a line to the peer's log.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
@@ -224,7 +224,8 @@ impl Attempts {
         }
         match found.file_type().is_socket().then(|| socket::connect(path)) {
             None if needs_socket => Look::NotYet("the file is not a socket".to_owned()),
-            // The socket may be meant for another user, so a denied connection still counts as ready.
+            // The socket may be meant for another user's clients. So unless the condition requires a socket, the
+            // program counts as ready even if the origin has no permission to connect.
             Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => Look::Ready,
             connected => connected.map_or(Look::Ready, accepted),
         }

@@ -19,7 +19,8 @@ impl Functions {
     }
 
     pub(crate) fn contain(&self, address: usize) -> bool {
-        // SAFETY: `dladdr` only compares the address. The name that it returns is null, or a string of a loaded image.
+        // SAFETY: `dladdr` never dereferences the address. The name that it returns is either null or a C string inside
+        // a loaded executable or library.
         unsafe {
             let mut info: libc::Dl_info = std::mem::zeroed();
             libc::dladdr(std::ptr::without_provenance(address), &raw mut info) != 0

@@ -98,7 +98,7 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         let errno = || *libc::__errno_location();
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         if libc::getppid() != context.parent {
-            // The parent ended before the `prctl`.
+            // The parent exited before the `prctl` call, so the kernel will never send the parent-death signal.
             libc::_exit(127);
         }
         // Each peer gets its own session, so that its descendants cannot join a process group of another peer.
@@ -119,7 +119,7 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         // Store the tag that identifies this peer's descendants. If this fails, they can be found only through their
         // parent processes.
         libc::setrlimit(libc::RLIMIT_LOCKS, &raw const limit);
-        // Lowering the priority needs no permission.
+        // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no permission.
         libc::setpriority(libc::PRIO_PROCESS, 0, plan.nice);
         if let Some(mask) = plan.umask {
             libc::umask(mask);
@@ -136,7 +136,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
             libc::execve(CStr::as_ptr(program), context.args.as_ptr(), context.env.as_ptr());
             match errno() {
                 libc::ENOENT | libc::ENOTDIR => {}
-                // A later directory in the search path may still contain an executable file of this name.
+                // Remember the error and keep searching, because a later directory in the search path may still contain
+                // an executable file of this name.
                 libc::EACCES => refused = libc::EACCES,
                 other => return Err((Step::Execute, other)),
             }

@@ -5,7 +5,8 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
 
-/// The standard error of the parent process, unless this process shares it.
+/// Opens the standard error of the parent process. Returns `None` if it is the same file as the standard error of this
+/// process.
 pub(crate) fn stderr_of_parent() -> Option<File> {
     let parent = getppid()?;
     let path = format!("/proc/{}/fd/2", parent.as_raw_nonzero());

@@ -78,7 +78,7 @@ impl Filter {
         let mut flags = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
         let mut installed = self.install_with(flags);
         if matches!(installed, Err(Errno::INVAL)) {
-            flags = 0; // Before Linux 5.19.
+            flags = 0; // Retry without the flag, which needs Linux 5.19.
             installed = self.install_with(flags);
         }
         if matches!(installed, Err(Errno::ACCESS)) {
@@ -187,7 +187,8 @@ impl Listener {
             newfd_flags: if cloexec { libc::O_CLOEXEC.unsigned_abs() } else { 0 },
         };
         // SAFETY: `ADD_DESCRIPTOR` takes a `seccomp_notif_addfd`, and both signal sets are valid locals. Signals are
-        // blocked because an interrupted request counts as answered and cannot be repeated.
+        // blocked during the `ioctl`: if a signal interrupted it, the kernel would count the system call as answered,
+        // and the `ioctl` could not be repeated.
         let added = unsafe {
             let (mut all, mut before) = std::mem::zeroed();
             libc::sigfillset(&raw mut all);

@@ -34,8 +34,8 @@ impl ProcessHandle {
     fn has_ended(&self) -> bool {
         match Seen::read(self.0.pid) {
             Some(now) => now.started != self.0.started || now.has_ended(),
-            // The read also fails when this process is out of descriptors, so check separately whether the process is
-            // gone.
+            // `Seen::read` also fails when the calling process has run out of descriptors, so check separately whether
+            // the awaited process is gone.
             None => processes::is_exiting(self.0.pid),
         }
     }

@@ -111,7 +111,7 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
     {
         return Err((Step::Directory, errno));
     }
-    // Lowering the priority needs no permission.
+    // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no permission.
     let _ = process::setpriority_process(None, plan.nice);
     // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The child never drops the
     // values that own these descriptors.

@@ -44,8 +44,9 @@ pub(crate) struct LeakedProcess {
 #[derive(Debug)]
 pub(crate) struct SubtreeKill {
     found: HashSet<Key>,
-    /// The killed processes. The value is `None` for a process that does not count as leaked: the keeper of a peer that
-    /// started its own peers, and that keeper's descendants. They would have exited anyway.
+    /// The killed processes. The value is `None` for a process that does not count as leaked. If the peer started peers
+    /// of its own, that applies to the peer's own keeper and to that keeper's descendants, because they would have
+    /// exited anyway.
     killed: HashMap<Key, Option<LeakedProcess>>,
     /// The process group of the peer that leaked the processes. If it is `None`, the processes are not reported.
     group: Option<u32>,
@@ -72,7 +73,7 @@ impl SubtreeKill {
                 return found;
             }
             if round > 0 && self.found.len() == before {
-                // Waits a moment: SIGSTOP takes effect only when the process gets a processor.
+                // Sleep briefly, because SIGSTOP takes effect only when the process is next scheduled on a CPU.
                 let _ = poll(&mut [], Timespec::try_from(STOP_POLL).ok().as_ref());
             }
         }

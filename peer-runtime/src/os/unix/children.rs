@@ -50,7 +50,8 @@ pub(crate) enum Exit {
 /// child.
 pub(crate) fn next_ended() -> Option<(u32, Exit)> {
     loop {
-        // SAFETY: zeroes are a valid `siginfo_t`, which `waitid` fills in with the fields of a child.
+        // SAFETY: all zeroes is a valid `siginfo_t`. The fields that are read are those that `waitid` fills in for a
+        // child.
         unsafe {
             let mut info: libc::siginfo_t = std::mem::zeroed();
             let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;

@@ -21,11 +21,11 @@ const FEWEST: ProcessTag = 10_000;
 /// Tags above this value come from a range so large that they can be treated as unique on this machine.
 pub(crate) const UNIQUE: ProcessTag = 1 << 32;
 
-/// All tags are below this.
+/// The exclusive upper bound of all tags.
 const END: ProcessTag = ProcessTag::MAX >> 2;
 
-/// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If that limit leaves too little room for
-/// tags, the result exceeds it, and the kernel will refuse to set the tag.
+/// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit below that limit, the
+/// returned tag exceeds the limit, and the kernel will refuse to set the tag.
 pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     let low = hard.filter(|hard| *hard / DIVISOR > FEWEST);
     let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| (1, hard.min(END) / DIVISOR));

@@ -1,5 +1,5 @@
 //! Defers a fatal signal until the test reports are written. If the user installs a handler for the same signal, that
-//! handler takes precedence. Tokio's signal handling is not used because it does not allow this.
+//! handler takes precedence. Tokio's signal handling is not used, because it cannot give the user's handler precedence.
 
 use std::ffi::c_int;
 use std::os::fd::IntoRawFd;

@@ -23,7 +23,8 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
     let directory = match &request.current_dir {
         None => options.open(".")?,
         Some(path) => options.open(path).map_err(|error| {
-            // Do not blame the directory if this process has run out of file descriptors.
+            // If this process has run out of file descriptors, return the error unchanged, because the directory is not
+            // the cause.
             if name::is_short(&error) { error } else { not_entered(&error) }
         })?,
     };

@@ -110,8 +110,8 @@ impl Process {
         self.keeper.address()
     }
 
-    /// Whether `pid` is another local process in this process's session. A pid reported from inside a container or from
-    /// another host does not match.
+    /// Whether `pid` is another local process in the session that the spawned process leads. A pid reported from inside
+    /// a container or from another host does not match.
     pub(crate) fn has_descendant(&self, pid: u32) -> bool {
         pid != self.pid
             && self.is_here()

@@ -37,11 +37,11 @@ const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];
 /// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();
 
-/// Records the parent of this test executable if it is a test runner. The keeper kills this process when that runner
-/// ends. Runs before main.
+/// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper kills this process
+/// when that runner ends. This function runs before `main`.
 pub(crate) fn run_by(parent: u32) {
     if RUNNERS.contains(&&*processes::name(parent)) {
-        let _ = RUNNER.set(parent); // Called once, before main.
+        let _ = RUNNER.set(parent); // Cannot fail, because this function is called only once.
     }
 }
 

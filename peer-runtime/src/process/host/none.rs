@@ -42,7 +42,8 @@ impl HostConnection {
     }
 }
 
-/// The stand-in for a peer's use of another host. It has no values, because this build supports no other hosts.
+/// The stand-in for the record that a peer uses another host. The enum has no variants, because this build supports no
+/// other hosts.
 #[derive(Debug)]
 pub(crate) enum HostLease {}
 

@@ -240,9 +240,9 @@ impl Supervisor {
 
     /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is `None`.
     ///
-    /// This catches a process that repeatedly forks and exits, faster than the keeper can list it. The keeper adopts
-    /// every exited process of such a chain, and can read its group id until it is reaped. Stopping that group also
-    /// stops the chain's running process.
+    /// This catches a chain of processes in which each process forks and then exits, faster than the keeper can list
+    /// them. The keeper adopts the exited processes of such a chain, and can read their process group id until it reaps
+    /// them. Stopping that group also stops the process of the chain that is currently running.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
@@ -250,7 +250,8 @@ impl Supervisor {
         // The newest orphans are the most likely to have running processes in their groups.
         for pid in inherited.into_iter().rev() {
             let group = tree::pid(pid).ok().and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
-            // Each peer has a session of its own, so all processes of a group descend from the same peer.
+            // Signalling a whole group cannot affect another peer: each peer has a session of its own, so all processes
+            // of a group descend from the same peer.
             let Some(group) = group.filter(|group| !known.contains(group)) else { continue };
             if tag.is_none() || self.inherited.tag(pid) == tag {
                 known.insert(group);

@@ -130,7 +130,8 @@ fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
         return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
     }
     let given = given_flags(&args, &options.env);
-    // Normalize the flag names: `+S4` means `+S 4`, and `+SP` sets the same value as a percentage.
+    // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP` sets the same value
+    // as `+S`, but as a percentage, so drop the `P`.
     let is_given =
         |name| given.iter().any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name));
     let defaults = DEFAULTS.into_iter().filter(|[name, _]| !is_given(name)).flatten().map(OsString::from);

@@ -72,7 +72,8 @@ pub(crate) fn is_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
 }
 
-/// Whether this host may have come from `PEER_PLACEMENT`, ignoring any arguments that the test has added.
+/// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher arguments, because the
+/// test may have added some.
 pub(crate) fn may_be_placed(host: &Host) -> bool {
     HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }

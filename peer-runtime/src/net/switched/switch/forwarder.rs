@@ -212,7 +212,8 @@ impl Forwarder {
     }
 
     fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
-        // Losing this frame is harmless, because the connection's next segment is answered with a RST.
+        // It is harmless if the host's buffer has no room for this frame, because `rejects` answers the connection's
+        // next segment with a RST.
         transmit(to, frame);
         self.capture.add(&frame[PACKET..], Some("injected: reset"));
     }

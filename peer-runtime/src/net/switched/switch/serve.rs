@@ -19,10 +19,10 @@ use crate::os::{self, network::Fabric};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
-/// How many frames to read in order to drain a host's queue. No host can have this many frames queued.
+/// The maximum number of frames that are read to drain a host's queue. It is more than a host's queue can hold.
 const BACKLOG: usize = 16_384;
-/// The longest single wait for a delayed frame. The kernel may extend a wait by 0.1 %, so long waits would be
-/// imprecise.
+/// The longest single wait for a delayed frame. The kernel may extend a `poll` time-out by 0.1 % of its length, so a
+/// longer wait would deliver the frame too late.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 
 /// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.

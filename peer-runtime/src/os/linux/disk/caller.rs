@@ -134,11 +134,11 @@ fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
     let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
     // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.
     let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
-    // Restore the capabilities that `setfsuid` has dropped, because inspecting a thread requires all capabilities that
-    // it has. If this fails, the inspection reports an error.
+    // Restore the capabilities that `setfsuid` has dropped. The kernel lets this thread inspect another thread only if
+    // it has all the capabilities of that other thread. If restoring them fails, the inspection reports an error.
     let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
-    // Restoring the flag fails only if its value was 2, which only the kernel can set. That is harmless, because
-    // `setfsuid` has not changed the flag in that case.
+    // Restoring the dumpable flag fails only if its value was 2, which only the kernel can set. That failure is
+    // harmless, because `setfsuid` has not changed the flag in that case.
     let _ = dumpable.and_then(set_dumpable_behavior);
     before
 }

@@ -137,8 +137,8 @@ fn decode_write(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec
 
 fn sync(caller: &Caller, fd: u64) -> io::Result<Vec<Effect>> {
     let Some(OpenFile { inode, flags, .. }) = caller.file(fd)? else { return Ok(Vec::new()) };
-    // If the file is open for synchronous writes, report that too. The file may have been created outside the simulated
-    // disk's directory, and then its inode was unknown until now.
+    // If the file is open for synchronous writes, also return `Effect::WriteThrough`. If the file was created outside
+    // the simulated disk's directory, the disk has not learned its inode until now.
     let through = (inode.kind.is_file() && writes_through(flags)).then(|| Effect::WriteThrough(inode.clone()));
     Ok(through.into_iter().chain([Effect::Sync(inode)]).collect())
 }
@@ -205,8 +205,8 @@ fn write(caller: &Caller, fd: u64, offset: Option<u64>, length: u64, flags: u32)
 /// Whether a write extends the file, or fills a hole.
 fn allocates(file: &OpenFile, offset: u64, length: u64) -> io::Result<bool> {
     let (metadata, end) = (file.inode.metadata()?, offset.saturating_add(length));
-    // The file has holes if it occupies fewer blocks than its length needs. Note that `SEEK_HOLE` also reports
-    // preallocated space as a hole.
+    // The file has holes if it occupies fewer blocks than its length needs. `SEEK_HOLE` alone is not enough, because it
+    // also reports preallocated space as a hole.
     let is_sparse = metadata.blocks() * 512 < metadata.len();
     let next_hole = || rustix::fs::seek(std::fs::File::open(file.inode.link()).ok()?, SeekFrom::Hole(offset)).ok();
     let extends = file.flags.contains(OFlags::APPEND) || end > metadata.len();

@@ -98,8 +98,8 @@ impl Inode {
 
     pub(crate) fn open_to_read(&self) -> io::Result<File> {
         let file = self.open(OFlags::RDONLY)?;
-        // Turn off read-ahead, which would make preallocated space look like data. If this fails, copying the file only
-        // takes longer.
+        // Turn off read-ahead, which would make preallocated space look like data instead of a hole. If this call
+        // fails, the only effect is that copying the file takes longer.
         let _ = rustix::fs::fadvise(&file, 0, None, Advice::Random);
         Ok(file)
     }

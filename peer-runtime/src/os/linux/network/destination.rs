@@ -57,7 +57,7 @@ pub(super) fn read_thread(tid: u32, at: u64, bytes: &mut [u8]) -> bool {
 /// # Safety
 /// No other thread may unmap or write the memory meanwhile.
 pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
-    /// The size of the kernel's set of signals.
+    /// The size in bytes of the kernel's signal set, which is how much `rt_sigprocmask` reads.
     const WORD: u64 = 8;
     let is_readable = |at: u64| {
         // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid operation `-1`. So the

@@ -21,8 +21,8 @@ const LOOPBACK: u32 = 1;
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every
 /// namespace.
 const ETH0: u32 = 100;
-/// The user and group id that root gets inside the user namespace. Peers must not run as root: some servers refuse to,
-/// and root could undo injected faults.
+/// If the test runs as root, root's user and group id are mapped to this id inside the user namespace. Peers must not
+/// run as root, because some servers refuse to run as root, and because root could undo injected faults.
 const NOBODY: u32 = 65_534;
 /// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may impose a lower
 /// limit.
@@ -67,7 +67,8 @@ impl Fabric {
 
     fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<Host> {
         enter(&self.hub)?;
-        // Create the socket without a protocol. Otherwise its later `bind` would wait for an RCU grace period.
+        // Create the packet socket without a protocol. If it had one, the later `bind` would be slow, because the
+        // kernel would wait for an RCU grace period.
         let cable = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
         let (network, netlink) = new_network()?;
         unshare(libc::CLONE_NEWUTS)?;
@@ -144,7 +145,8 @@ fn add_names(names: &str) -> io::Result<()> {
 
 fn new_network() -> io::Result<(File, Netlink)> {
     unshare(libc::CLONE_NEWNET)?;
-    // These fail in a container whose `/proc/sys` is read-only. The cables ignore IPv6 anyway.
+    // These writes fail in a container whose `/proc/sys` is read-only. It is harmless if IPv6 stays enabled, because
+    // the cables ignore IPv6 frames.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects a SYN and

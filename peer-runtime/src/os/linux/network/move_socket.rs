@@ -41,7 +41,8 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
         new.set_send_buffer_size(old.send_buffer_size()? / 2)?;
     }
     let Some(local) = old.local_addr()?.as_socket().filter(|local| local.port() != 0) else { return Ok(()) };
-    // Fall back to any free port: the kernel may have assigned the same port to a socket that was moved earlier.
+    // If the local port is taken, bind to any free port. The kernel may have assigned the same port to a socket that
+    // was moved into this namespace earlier.
     new.bind(&local.into()).or_else(|_| new.bind(&SocketAddr::new(local.ip(), 0).into()))
 }
 
@@ -50,8 +51,8 @@ pub(super) fn replace_own(fd: RawFd, new: &Socket) -> io::Result<()> {
     if new.r#type()? == Type::STREAM {
         return overwrite(fd, new);
     }
-    // By the time a socket sends its first datagram, it may have duplicates and epoll registrations. Update all of
-    // them.
+    // By the time a socket sends its first datagram, its descriptor may have been duplicated or registered with epoll.
+    // Make all duplicates and registrations refer to the new socket.
     let old = fs::read_link(format!("/proc/self/fd/{fd}"))?;
     let entries = fs::read_dir("/proc/self/fd")?.flatten();
     let open: Vec<(RawFd, PathBuf)> =
@@ -61,8 +62,8 @@ pub(super) fn replace_own(fd: RawFd, new: &Socket) -> io::Result<()> {
         let watches: Vec<_> = epolls.clone().filter_map(|(epoll, _)| watch_of(*epoll, *clone)).collect();
         overwrite(*clone, new)?;
         for (epoll, mut event) in watches {
-            // SAFETY: the kernel only reads `event`. If two descriptors refer to the same epoll instance, it rejects
-            // the second registration.
+            // SAFETY: the kernel only reads `event`. If two descriptors refer to the same epoll instance, the kernel
+            // rejects the second registration.
             unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_ADD, *clone, &raw mut event) };
         }
     }

@@ -50,7 +50,8 @@ impl Netlink {
         self.request(libc::RTM_NEWADDR, &[head, attribute(libc::IFA_LOCAL, &ip.octets()), broadcast])
     }
 
-    /// Routes 224.0.0.0/3 to the interface: multicast, and 255.255.255.255.
+    /// Routes 224.0.0.0/3 to the interface. That range covers the multicast addresses and the broadcast address
+    /// 255.255.255.255.
     pub(super) fn add_multicast_route(&self, interface: u32) -> io::Result<()> {
         let kind = [libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, libc::RT_SCOPE_LINK, libc::RTN_UNICAST];
         let head = [[libc::AF_INET as u8, 3, 0, 0], kind, [0; 4]].concat();
@@ -74,7 +75,7 @@ impl Netlink {
     }
 }
 
-/// An `ifinfomsg` that sets these flags.
+/// Builds an `ifinfomsg` that sets `flags` on the interface.
 fn link(interface: u32, flags: u32) -> Vec<u8> {
     [0, interface, flags, flags].map(u32::to_ne_bytes).concat()
 }

@@ -75,9 +75,9 @@ impl Programs {
     }
 }
 
-/// Makes the new process load its shared libraries from `folder`. A node gets the path in `LD_LIBRARY_PATH`, and hides
-/// that setting from its children. Any other executable would pass the variable on to its children, so it is started
-/// through the dynamic loader with `--library-path` instead.
+/// Makes the new process load its shared libraries from `folder`. For a node, this sets `LD_LIBRARY_PATH`, and the node
+/// itself hides that setting from its children. Any other executable would pass the variable on to its children, so it
+/// is started through the dynamic loader with `--library-path` instead.
 fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
     let path = loader::library_path(folder, request.variable(LIBRARY_PATH, of_host));
     if request.args.iter().any(|arg| arg == MAIN) {

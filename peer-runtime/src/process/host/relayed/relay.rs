@@ -107,8 +107,8 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
     if io::stdin().is_terminal() {
         return Err(io::Error::other("standard input is a terminal, which would corrupt binary data"));
     }
-    // `srun --unbuffered` connects only standard output to a terminal. Switch it to raw mode, so that it does not alter
-    // the bytes.
+    // `srun --unbuffered` connects standard output, but not standard input, to a terminal. Switch that terminal to raw
+    // mode, so that it does not alter the bytes.
     if let Ok(mut terminal) = termios::tcgetattr(stdio::stdout()) {
         terminal.make_raw();
         termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;

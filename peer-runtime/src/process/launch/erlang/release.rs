@@ -128,9 +128,9 @@ impl Release {
         self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
     }
 
-    /// Builds the content of the node's `vm.args`. It consists of `all`, the flags from `env.sh`, followed by the
-    /// release's own `vm.args`. Omits the [`REPLACED`] flags, and any application parameter that the user's flags in
-    /// `given` already set.
+    /// Builds the content of the node's `vm.args`. The content begins with the flags from `env.sh`, which the caller
+    /// passes in `all`, and continues with the release's own `vm.args`. Omits the [`REPLACED`] flags, and any
+    /// application parameter that the user's flags in `given` already set.
     pub(crate) fn vm_args(
         &self,
         mut all: Vec<Flag>,
@@ -147,7 +147,8 @@ impl Release {
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
         let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
-        // Drop the application parameters that the user has set, because `erl` may use the first of two values.
+        // Drop the release's value of each application parameter that the user has also set. If a parameter appears
+        // twice, `erl` may use the first value instead of the user's.
         let applications = self.applications();
         for Flag { name, values } in &mut all {
             if applications.iter().any(|application| name.strip_prefix('-') == Some(application.as_str())) {

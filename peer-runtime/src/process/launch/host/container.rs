@@ -53,8 +53,8 @@ fn mount(folder: &Path, has_selinux: bool) -> OsString {
     let (before, after) = match has_selinux {
         // Use `--volume`, because Docker relabels files for SELinux only with that flag.
         true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
-        // `--mount` gives a clear error if the daemon cannot see the folder. The path is quoted because commas separate
-        // the fields.
+        // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the folder. The path is
+        // quoted because it may contain commas, which separate the fields of this flag.
         false => (format!("--mount=type=bind,readonly,target={PORTABLE},\"source="), "\"".to_owned()),
     };
     [before.as_ref(), folder.as_os_str(), after.as_ref()].into_iter().collect()
