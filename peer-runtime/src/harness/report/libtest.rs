@@ -4,6 +4,7 @@
 //! every event of the run to the `Libtest` on the same thread. After the last event, `RunFinished`, everything has been
 //! printed. If the test failed, `stock.rs` then panics, so that libtest records the failure.
 
+use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 
 use peer_base::util::timeouts::debugged;
@@ -23,10 +24,17 @@ fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
 }
 
+/// Whether libtest's arguments contain `--color=never` or `--color never`.
+fn refuses_colors(arguments: &[OsString]) -> bool {
+    arguments.iter().any(|argument| argument == "--color=never")
+        || arguments.windows(2).any(|pair| pair == ["--color", "never"])
+}
+
 /// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so this applies the
 /// same conditions as libtest does for its own colors.
 fn palette_of_reports() -> Palette {
-    let is_refused = setting::text("NO_COLOR").is_some() || has_argument(&["--color=never", "never"]);
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let is_refused = setting::text("NO_COLOR").is_some() || refuses_colors(&arguments);
     let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
     Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
 }
@@ -148,5 +156,17 @@ impl Libtest {
             return plain::print(text.trim_end());
         }
         eprintln!("{}", sanitize::for_job(&palette.sanitize(text.trim_end())));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_named_never_does_not_turn_colors_off() {
+        let refuses = |line: &str| refuses_colors(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        assert!(refuses("--color=never") && refuses("raft --color never"));
+        assert!(!refuses("never") && !refuses("--color always never"));
     }
 }
