@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use socket2::SockRef;
 
+use super::orphans::listed_children;
 use crate::os::tcp_table;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
@@ -30,6 +31,32 @@ fn has(pid: u32, file: &str) -> bool {
     if files.into_iter().any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == file)) {
         return true;
     }
-    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
-    children.split_whitespace().filter_map(|child| child.parse().ok()).any(|child| has(child, file))
+    listed_children(pid).into_iter().flatten().any(|child| has(child, file))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    /// A launcher that is written in Go or Java starts its children from any of its threads.
+    #[test]
+    fn a_connection_is_found_in_the_child_of_another_thread() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let theirs = OwnedFd::from(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+        let ours = OwnedFd::from(listener.accept().unwrap().0);
+        let is_found = std::thread::scope(|scope| {
+            let launch = || {
+                // The `Command` is dropped after the spawn, so that only the child keeps the socket open.
+                let mut child = Command::new("cat").stdin(theirs).stdout(Stdio::null()).spawn().unwrap();
+                let is_found = is_connected_to(&ours, std::process::id());
+                child.kill().and_then(|()| child.wait()).unwrap();
+                is_found.unwrap()
+            };
+            scope.spawn(launch).join().unwrap()
+        });
+        assert!(is_found);
+    }
 }
