@@ -9,6 +9,7 @@ mod barrier;
 mod boot;
 mod boot_result;
 mod call;
+pub(crate) mod call_name;
 mod changed_options;
 mod condition;
 mod connection;

@@ -8,7 +8,7 @@ use crate::diag::location::Location;
 /// the last field of a message. In that position, a report without `location` can still be decoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashReport {
-    /// The location of the crash in the user's code, as text, or another explanation of the crash.
+    /// The location of the crash in the user's code, as text: `at src/kv.rs:7:5`.
     pub place: Option<String>,
     /// Additional details for the crash dump.
     pub details: String,

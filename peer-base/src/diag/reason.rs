@@ -52,25 +52,6 @@ impl Reason {
     pub fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
     }
-
-    /// Formats the reason together with `explanation`, which may be a source location such as `at src/kv.rs:7:5`.
-    #[doc(hidden)]
-    pub fn explained(&self, explanation: Option<&str>) -> String {
-        format!("{self}{}", explanation_suffix(explanation))
-    }
-}
-
-/// Formats `explanation` as the text that follows a [`Reason`]. A source location is preceded by a space, and any other
-/// explanation by a colon.
-///
-/// A source location is recognized by the prefix `at `. The explanation is plain text because it may come from another
-/// process, in a relay's crash report or as a server's last line of output.
-pub fn explanation_suffix(explanation: Option<&str>) -> String {
-    match explanation {
-        Some(place) if place.starts_with("at ") => format!(" {place}"),
-        Some(explanation) => format!(": {explanation}"),
-        None => String::new(),
-    }
 }
 
 impl fmt::Display for Reason {

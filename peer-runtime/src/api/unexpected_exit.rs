@@ -4,11 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use peer_base::diag::location::Location;
-
 use crate::api::observation::Observations;
 use crate::api::options::Crashes;
 use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
+use crate::diag::explanation::{Explanation, explained};
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test requested.
 #[derive(Debug)]
@@ -16,11 +15,7 @@ pub(crate) struct UnexpectedExit {
     /// The name of the peer.
     pub(crate) node: String,
     pub(crate) ending: Ending,
-    /// The part of the peer's last output that explains the exit.
-    pub(crate) explanation: Option<String>,
-    /// The source location of the fatal panic or crash. `explanation` mentions the same location.
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
-    pub(crate) location: Option<Location>,
+    pub(crate) explanation: Option<Explanation>,
     /// When the process began to exit.
     pub(crate) at: Instant,
     pub(crate) is_tool: bool,
@@ -37,6 +32,12 @@ impl UnexpectedExit {
         verdict::judge(Facts { ending: &self.ending, is_tool: self.is_tool, is_late, observed, policy })
     }
 
+    /// The source location of the fatal panic or crash.
+    #[cfg(feature = "test")]
+    pub(crate) fn location(&self) -> Option<&peer_base::diag::location::Location> {
+        self.explanation.as_ref()?.location.as_ref()
+    }
+
     pub(crate) fn is_crash(&self) -> bool {
         self.ending.cause() != Cause::Finished
     }
@@ -48,7 +49,7 @@ impl UnexpectedExit {
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
     pub(crate) fn what_happened(&self) -> String {
         let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
-        format!("{what}: {}", self.ending.exit.explained(self.explanation.as_deref()))
+        format!("{what}: {}", explained(&self.ending.exit, self.explanation.as_ref()))
     }
 
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had

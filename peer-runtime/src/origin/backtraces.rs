@@ -12,6 +12,7 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::oneshot;
 
+use super::call_name::CallName;
 use super::incarnation::Incarnation;
 use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
@@ -65,7 +66,7 @@ fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToP
         return Vec::new();
     }
     let seq = peer.link.calls.number();
-    let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
+    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), deadline);
     if !peer.link.outbox.send(&message::small(&question(seq))) {
         return Vec::new();
     }

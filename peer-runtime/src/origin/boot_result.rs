@@ -39,7 +39,7 @@ impl BootWaiter {
         let failure = BootFailure::Down {
             phase: phase(peer, readiness),
             reason: reason.clone(),
-            explanation: peer.explanation(reason).map(|it| it.text),
+            explanation: peer.explanation(reason),
             by_kill: peer.life.ending.get().is_some_and(Ending::is_by_kill),
             timeout: self.timeout(),
             command_line: command_line(peer),

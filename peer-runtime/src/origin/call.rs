@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 
 use super::address;
 use super::backtraces;
+use super::call_name::CallName;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
 use super::returned_error::{ReceivedError, ToMessagePack};
@@ -55,7 +56,7 @@ pub struct Call<R> {
 /// once.
 struct UntypedCall {
     peer: Arc<Incarnation>,
-    function: Arc<str>,
+    name: CallName,
     timeout: Duration,
     to_message_pack: ToMessagePack,
     state: CallState,
@@ -71,7 +72,7 @@ enum CallState {
 impl<R> Call<R> {
     pub(super) fn new(
         peer: Arc<Incarnation>,
-        function: impl Into<Arc<str>>,
+        name: CallName,
         frame: Result<(u64, Vec<u8>), Error>,
         decode: fn(&[u8]) -> Result<R, String>,
         to_message_pack: ToMessagePack,
@@ -80,7 +81,7 @@ impl<R> Call<R> {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
-        Self { call: UntypedCall { peer, function: function.into(), timeout: CALL, to_message_pack, state }, decode }
+        Self { call: UntypedCall { peer, name, timeout: CALL, to_message_pack, state }, decode }
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
@@ -92,7 +93,7 @@ impl<R> Call<R> {
 
 impl UntypedCall {
     fn operation(&self) -> String {
-        format!("call to `{}`", self.function)
+        format!("call to `{}`", self.name)
     }
 
     fn error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
@@ -104,7 +105,7 @@ impl UntypedCall {
         let (seq, frame) = (*seq, std::mem::take(frame));
         self.state = CallState::Done;
         self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
-        let answer = self.peer.link.calls.add(seq, &self.function, Deadline::of_user(self.timeout));
+        let answer = self.peer.link.calls.add(seq, self.name.clone(), Deadline::of_user(self.timeout));
         // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
         self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
@@ -160,12 +161,12 @@ impl UntypedCall {
                     Refusal::Returned => ErrorKind::Returned,
                 };
                 if refusal == Refusal::Returned {
-                    self.peer.link.calls.returned_err(ReceivedError::refusal(&self.function, &text));
+                    self.peer.link.calls.returned_err(ReceivedError::refusal(&self.name.shown(), &text));
                 }
                 if refusal == Refusal::Undef {
                     let outdated =
                         cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
-                    let hint = undef_hint(&self.function, &text);
+                    let hint = undef_hint(&self.name.function, &text);
                     self.error(kind, text + &outdated.unwrap_or_default()).hint(hint)
                 } else {
                     self.error(kind, text)
@@ -190,7 +191,7 @@ impl UntypedCall {
     }
 
     fn returned_err(&self, result: &[u8]) {
-        self.peer.link.calls.returned_err(ReceivedError::result(&self.function, result, self.to_message_pack));
+        self.peer.link.calls.returned_err(ReceivedError::result(&self.name.shown(), result, self.to_message_pack));
     }
 
     fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
@@ -226,8 +227,8 @@ impl Drop for UntypedCall {
 
 impl<R> fmt::Debug for Call<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let UntypedCall { function, timeout, .. } = &self.call;
-        f.debug_struct("Call").field("function", function).field("timeout", timeout).finish_non_exhaustive()
+        let UntypedCall { name, timeout, .. } = &self.call;
+        f.debug_struct("Call").field("function", &name.function).field("timeout", timeout).finish_non_exhaustive()
     }
 }
 

@@ -4,13 +4,13 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::crash_report::CrashReport;
-use peer_base::diag::location::Location;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, NAMES};
 use peer_inspect as stacks;
 use tokio::sync::oneshot;
 
+use crate::diag::explanation::Explanation;
 use crate::diag::foreign::last_words::LastWords;
 use crate::os::crash_notice::CrashNotice;
 
@@ -28,21 +28,8 @@ enum Site {
     Unknown,
     Looking(oneshot::Receiver<CrashReport>),
     Known(CrashReport),
-}
-
-/// An explanation of why a process exited.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Explanation {
-    /// The explanation, as a single line.
-    pub(super) text: String,
-    /// The source location of the panic or crash that `text` mentions.
-    pub(super) location: Option<Location>,
-}
-
-impl Explanation {
-    pub(super) fn without_location(text: impl Into<String>) -> Self {
-        Self { text: text.into(), location: None }
-    }
+    /// There is no source location, and this text is shown instead.
+    Explained(String),
 }
 
 impl CrashSite {
@@ -86,7 +73,7 @@ impl CrashSite {
     }
 
     pub(super) fn is_known(&self) -> bool {
-        matches!(*self.site.lock(), Site::Known(_))
+        matches!(*self.site.lock(), Site::Known(_) | Site::Explained(_))
     }
 
     pub(super) fn set(&self, report: CrashReport) {
@@ -95,7 +82,7 @@ impl CrashSite {
 
     /// Stores the text `why`, which reports then show instead of a source location.
     pub(super) fn set_explanation(&self, why: &str) {
-        self.set(CrashReport { place: Some(why.to_owned()), ..CrashReport::default() });
+        *self.site.lock() = Site::Explained(why.to_owned());
     }
 
     /// Combines the crash location with `said`, the part of the node's last output that explains its exit.
@@ -103,17 +90,28 @@ impl CrashSite {
         let said = match &said {
             // The location of a panic is more informative than the location of the exit that follows the panic.
             Some(panic @ LastWords::Panic { location, .. }) => {
-                return Some(Explanation { text: panic.to_string(), location: Some(location.clone()) });
+                return Some(Explanation {
+                    text: panic.to_string(),
+                    location: Some(location.clone()),
+                    is_crash_site: false,
+                });
             }
             Some(LastWords::Line(line)) => Some(line.as_str()),
             None => None,
         };
-        let Site::Known(report) = &*self.site.lock() else { return said.map(Explanation::without_location) };
-        let text = match (said.or(report.is_overflow.then_some("stack overflow")), report.place.as_deref()) {
+        let site = self.site.lock();
+        let (said, place, location) = match &*site {
+            Site::Known(CrashReport { place, is_overflow, location, .. }) => {
+                (said.or(is_overflow.then_some("stack overflow")), place.as_deref(), location.clone())
+            }
+            Site::Explained(why) => (said, Some(why.as_str()), None),
+            Site::Unknown | Site::Looking(_) => (said, None, None),
+        };
+        let text = match (said, place) {
             (Some(said), Some(place)) => format!("{said}, {place}"),
             (said, place) => said.or(place)?.to_owned(),
         };
-        Some(Explanation { text, location: report.location.clone() })
+        Some(Explanation { text, location, is_crash_site: said.is_none() && matches!(*site, Site::Known(_)) })
     }
 
     /// Returns the details that a crash dump shows in addition to the crash location.
@@ -127,21 +125,43 @@ impl CrashSite {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::location::Location;
+    use peer_base::diag::reason::Reason;
+
     use super::*;
+    use crate::diag::explanation;
 
     #[test]
     fn the_location_is_that_of_the_panic_or_else_that_of_the_crash() {
         let (site, at) = (CrashSite::default(), |text| Location::parse(text).unwrap());
-        let explained = |text: &str, location| Some(Explanation { text: text.to_owned(), location });
+        let explained = |text: &str, location| Some(Explanation { location, ..Explanation::without_location(text) });
         let line = || Some(LastWords::Line("panicked at noon".to_owned()));
         assert_eq!(site.explain(line()), explained("panicked at noon", None));
 
         let (place, location) = (Some("at src/exit.rs:7:5".to_owned()), Some(at("src/exit.rs:7:5")));
         site.set(CrashReport { place, location: location.clone(), ..CrashReport::default() });
-        assert_eq!(site.explain(None), explained("at src/exit.rs:7:5", location.clone()));
+        let crash_site =
+            Explanation { text: "at src/exit.rs:7:5".to_owned(), location: location.clone(), is_crash_site: true };
+        assert_eq!(site.explain(None), Some(crash_site));
         assert_eq!(site.explain(line()), explained("panicked at noon, at src/exit.rs:7:5", location));
         let panic = LastWords::Panic { location: at("src/kv.rs:3:5"), message: "no quorum".to_owned() };
         let expected = explained("panicked at src/kv.rs:3:5: no quorum", Some(at("src/kv.rs:3:5")));
         assert_eq!(site.explain(Some(panic)), expected);
+    }
+
+    #[test]
+    fn only_a_crash_site_follows_the_reason_without_a_colon() {
+        let site = CrashSite::default();
+        let shown = |said: Option<&str>| {
+            let said = said.map(|line| LastWords::Line(line.to_owned()));
+            explanation::explained(&Reason::Exited(1), site.explain(said).as_ref())
+        };
+        assert_eq!(shown(None), "exit status 1");
+        assert_eq!(shown(Some("at least one seed is needed")), "exit status 1: at least one seed is needed");
+        site.set_explanation("memory ran out");
+        assert_eq!(shown(None), "exit status 1: memory ran out");
+        site.set(CrashReport { place: Some("at src/exit.rs:7:5".to_owned()), ..CrashReport::default() });
+        assert_eq!(shown(None), "exit status 1 at src/exit.rs:7:5");
+        assert_eq!(shown(Some("at most 3 nodes")), "exit status 1: at most 3 nodes, at src/exit.rs:7:5");
     }
 }

@@ -120,9 +120,9 @@ impl Snapshot {
     pub(crate) fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));
-        let calls = first(self.calls.iter().map(|CallInFlight { function, time, has_caller }| {
+        let calls = first(self.calls.iter().map(|CallInFlight { name, time, has_caller }| {
             let more = if *has_caller { "" } else { ", its caller has stopped waiting" };
-            doing_for(function, place_of(function), *time) + more
+            doing_for(&name.shown(), place_of(&name.function), *time) + more
         }));
         let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, None, *time)));
         let last_err = self.last_err.as_ref().filter(|error| error.is_result()).map(|error| {

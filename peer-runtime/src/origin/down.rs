@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use peer_base::diag::reason::{Reason, explanation_suffix};
+use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::display;
 
-use super::crash_site::Explanation;
 use super::describe::describe;
 use super::handle::LaunchSpec;
 use super::incarnation::Incarnation;
@@ -16,6 +15,7 @@ use crate::api::options::{Crashes, PeerDown, Shutdown, StartOptions};
 use crate::api::owner::PeerEvent;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Cause, Ending};
+use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
 
 /// Publishes the exit of a process. `at` is the time at which the process began to exit. `is_reported` is true if the
@@ -44,7 +44,7 @@ pub(super) fn publish(peer: &Incarnation, launch_spec: &LaunchSpec, ending: Endi
     // cause, and not with a failed call.
     let is_unasked = matches!(cause, Cause::Crash | Cause::Finished);
     if is_unasked && has_started && launch_spec.linked && options.peer_down == Some(PeerDown::Crash) {
-        let explanation = explanation_suffix(peer.explanation(reason).map(|it| it.text).as_deref());
+        let explanation = explanation::suffix(peer.explanation(reason).as_ref());
         let report = describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string();
         peer.event(PeerEvent::Crashed { report, at, is_trap: reason.is_trap() });
     }
@@ -67,8 +67,7 @@ fn record(peer: &Incarnation, ending: &Ending, at: Instant, has_started: bool) -
     UnexpectedExit {
         node: peer.identity.name.to_string(),
         ending: ending.clone(),
-        location: explanation.as_ref().and_then(|it| it.location.clone()),
-        explanation: explanation.map(|it| it.text),
+        explanation,
         at,
         is_tool: peer.identity.kind == PeerKind::Tool,
         policy: policy(&peer.identity.options, ending.cause(), has_started),

@@ -6,7 +6,7 @@ use peer_base::diag::reason::Reason;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::console::Console;
-use super::crash_site::{CrashSite, Explanation};
+use super::crash_site::CrashSite;
 use super::erlang_peer::ErlangPeer;
 use super::identity::Identity;
 use super::life::{Life, Status};
@@ -17,6 +17,7 @@ use super::timeline::History;
 use crate::api::options::Crashes;
 use crate::api::owner::{Owner, PeerEvent};
 use crate::api::verdict::{Cause, Ending, Observation, Verdict};
+use crate::diag::explanation::{Explanation, explained};
 use crate::diag::state::PeerState;
 use crate::process::client::Process;
 
@@ -93,7 +94,7 @@ impl Incarnation {
 
     /// The reason as text, with its explanation.
     pub(super) fn explain(&self, reason: &Reason) -> String {
-        reason.explained(self.explanation(reason).map(|it| it.text).as_deref())
+        explained(reason, self.explanation(reason).as_ref())
     }
 
     pub(super) fn error(&self, kind: ErrorKind, operation: impl Into<String>, what: impl Into<String>) -> Error {

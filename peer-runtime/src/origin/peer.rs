@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::address;
 use super::call::Call;
+use super::call_name::CallName;
 use super::handle::Handle;
 use super::incarnation::Incarnation;
 use super::line::Line;
@@ -66,11 +67,11 @@ impl Peer {
     where
         F: RemoteFn<A, M>,
     {
-        self.call_as(std::any::type_name::<F>(), function, args)
+        self.call_as(CallName::of(std::any::type_name::<F>()), function, args)
     }
 
     /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
-    pub(crate) fn call_as<F, A, M>(&self, shown: impl Into<Arc<str>>, function: F, args: A) -> Call<F::Output>
+    pub(crate) fn call_as<F, A, M>(&self, shown: CallName, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
     {
@@ -117,7 +118,7 @@ impl Peer {
             Encoding::Term => peer_node::term::decode,
             _ => codec::from_message_pack,
         };
-        Call::new(current, format!("{module}::{name}"), frame, decode, |result| Some(result.to_vec()))
+        Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode, |result| Some(result.to_vec()))
     }
 
     /// Calls a function in an Erlang node by module and name, without waiting for the result.

@@ -13,6 +13,7 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
 use tokio::sync::{Notify, oneshot};
 
+use super::call_name::CallName;
 use super::returned_error::ReceivedError;
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
@@ -54,7 +55,7 @@ struct CallTable {
 }
 
 struct PendingCall {
-    function: Arc<str>,
+    name: CallName,
     since: Instant,
     /// The deadline, and the channel to the caller. `None` if the call has timed out or was dropped, although it still
     /// runs in the node.
@@ -72,13 +73,13 @@ impl PendingCall {
             // The send fails if the `Call` future was dropped.
             let _ = caller.send(answer);
         }
-        (self.function, self.since)
+        (self.name.shown(), self.since)
     }
 }
 
 #[derive(Clone)]
 pub(super) struct CallInFlight {
-    pub(super) function: Arc<str>,
+    pub(super) name: CallName,
     pub(super) time: Duration,
     pub(super) has_caller: bool,
 }
@@ -92,18 +93,18 @@ impl PendingCalls {
     /// running time.
     pub(super) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
-        let in_flight = |PendingCall { function, since, caller }: &PendingCall| CallInFlight {
-            function: Arc::clone(function),
+        let in_flight = |PendingCall { name, since, caller }: &PendingCall| CallInFlight {
+            name: name.clone(),
             time: now.saturating_duration_since(*since),
             has_caller: caller.is_some(),
         };
-        let is_call = |call: &&PendingCall| &*call.function != QUESTION;
+        let is_call = |call: &&PendingCall| &*call.name.function != QUESTION;
         let mut calls: Vec<_> = self.table.lock().pending.values().filter(is_call).map(in_flight).collect();
         calls.sort_by_key(|call| (!call.has_caller, std::cmp::Reverse(call.time)));
         calls
     }
 
-    pub(super) fn add(&self, seq: u64, function: &Arc<str>, deadline: Deadline) -> oneshot::Receiver<CallAnswer> {
+    pub(super) fn add(&self, seq: u64, name: CallName, deadline: Deadline) -> oneshot::Receiver<CallAnswer> {
         let (caller, receiver) = oneshot::channel();
         let mut table = self.table.lock();
         if let Some(reason) = &table.closed {
@@ -111,8 +112,7 @@ impl PendingCalls {
             let _ = caller.send(CallAnswer::Down(reason.clone()));
             return receiver;
         }
-        let (function, since) = (Arc::clone(function), Instant::now());
-        table.pending.insert(seq, PendingCall { function, since, caller: Some((deadline, caller)) });
+        table.pending.insert(seq, PendingCall { name, since: Instant::now(), caller: Some((deadline, caller)) });
         if let Some(at) = deadline.instant()
             && table.armed.is_none_or(|armed| at < armed)
         {
@@ -126,7 +126,7 @@ impl PendingCalls {
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
     #[cfg(feature = "erlang")]
     pub(super) fn is_question(&self, seq: u64) -> bool {
-        self.table.lock().pending.get(&seq).is_none_or(|call| &*call.function == QUESTION)
+        self.table.lock().pending.get(&seq).is_none_or(|call| &*call.name.function == QUESTION)
     }
 
     pub(super) fn give_up(&self, seq: u64) {

@@ -9,6 +9,7 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 
 use super::host_failure::HostFailure;
 use super::spawn_problem::SpawnProblem;
+use crate::diag::explanation::{Explanation, explained};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {
@@ -18,8 +19,7 @@ pub(crate) enum BootFailure {
     Down {
         phase: BootPhase,
         reason: Reason,
-        /// The part of the peer's last output that explains why it went down.
-        explanation: Option<String>,
+        explanation: Option<Explanation>,
         /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
         by_kill: bool,
         timeout: Duration,
@@ -153,11 +153,11 @@ impl fmt::Display for BootFailure {
             (_, Reason::Stopped | Reason::ScopeEnded) => write!(f, "{what} was stopped {when}: {reason}")?,
             _ if *by_kill => write!(f, "{what} was killed {when}: {reason}")?,
             _ => {
-                write!(f, "{what} ended {when}: {}", reason.explained(explanation.as_deref()))?;
+                write!(f, "{what} ended {when}: {}", explained(reason, explanation.as_ref()))?;
             }
         }
         if let (Reason::BootTimeout, Some(place)) = (reason, explanation) {
-            write!(f, "\n{place}")?;
+            write!(f, "\n{}", place.text)?;
         }
         write!(f, "\ncommand line: {command_line}")?;
         outdated.iter().try_for_each(|outdated| write!(f, "\n{outdated}"))

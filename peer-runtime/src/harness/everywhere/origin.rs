@@ -11,6 +11,7 @@ use peer_node::diag::error::Error;
 use super::node::{self, Comment, Job};
 use crate::harness::declare::{BodyError, Test};
 use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
+use crate::origin::call_name::CallName;
 use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};
 
@@ -73,7 +74,7 @@ impl Ranks {
                 homes: homes.clone(),
                 comments: comments.address(),
             };
-            let shown = format!("{} (rank {rank})", test.whole_path());
+            let shown = CallName { function: test.whole_path().into(), rank: Some(rank) };
             let call = node.call_as(shown, node::run_rank, (codec::encoded(&job),)).timeout(UNLIMITED);
             calls.push(Box::pin(async move { (rank, call.await) }));
         }
@@ -131,7 +132,7 @@ impl Ranks {
         let deadline = Deadline::after(FIRST_CAUSE);
         let mut questions: Pending<_> = Vec::new();
         for &rank in &self.running {
-            let question = self.nodes[rank].call_as("end of a rank".to_owned(), node::is_failing, ());
+            let question = self.nodes[rank].call_as(CallName::of("end of a rank"), node::is_failing, ());
             questions.push(Box::pin(async move { (rank, question.timeout(FIRST_CAUSE).await) }));
         }
         let mut suspects = Vec::new();

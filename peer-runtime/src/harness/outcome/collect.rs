@@ -101,7 +101,7 @@ impl Failure<'_> {
             node: self.peers.id(&exit.node),
             what: exit.what_happened(),
             status: exit.ending.exit.to_string(),
-            location: exit.location.clone(),
+            location: exit.location().cloned(),
             before: self.at.saturating_duration_since(exit.at),
             is_crash: exit.is_crash(),
             may_follow_panic: !matches!(exit.ending.exit, Reason::Killed(signal) if signal != abort),

@@ -126,9 +126,7 @@ impl Peers {
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
     pub(crate) fn functions(&self) -> Functions {
         let all = self.own.iter().chain(&self.of_groups);
-        // The call that runs a rank is named `path (rank N)`. Keep only the path.
-        let path = |call: &str| call.split(' ').next().unwrap_or(call).to_owned();
-        let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), path(call))));
+        let in_flight = all.flat_map(|peer| peer.called().map(|call| (peer.name().to_owned(), call.to_owned())));
         Functions { remote: registry::paths(), in_flight: in_flight.collect() }
     }
 

@@ -1,6 +1,5 @@
 //! The parts of a peer's snapshot that go into the bundle of a failed test.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use super::Snapshot;
@@ -14,9 +13,9 @@ impl Snapshot {
         let mut all = self.peer.history.all();
         // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
-        all.extend(self.calls.iter().map(|CallInFlight { function, time, .. }| Activity {
+        all.extend(self.calls.iter().map(|CallInFlight { name, time, .. }| Activity {
             kind: ActivityKind::Call,
-            name: Arc::clone(function),
+            name: name.shown(),
             since: self.at.checked_sub(*time).unwrap_or(self.at),
             took: *time,
         }));

@@ -79,7 +79,7 @@ impl Snapshot {
 
     /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
     pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
-        self.calls.iter().map(|call| &*call.function)
+        self.calls.iter().map(|call| &*call.name.function)
     }
 
     /// Returns a note for the report on how tracing the process may have changed the peer's behaviour.

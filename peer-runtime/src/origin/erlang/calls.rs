@@ -10,6 +10,7 @@ use peer_node::distribution::encoded;
 use peer_node::protocol::wire::message::{self, Function, Refusal, ToPeer};
 use peer_node::term::{self, Atom, Term};
 
+use crate::origin::call_name::CallName;
 use crate::origin::connection;
 use crate::origin::incarnation::Incarnation;
 use crate::origin::pending_calls::{CallAnswer, QUESTION};
@@ -126,7 +127,7 @@ pub(super) async fn call_encoded(
     if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
         return CallAnswer::Refused(Refusal::TooLarge, error.to_string());
     }
-    let answer = peer.link.calls.add(seq, &QUESTION.into(), deadline);
+    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), deadline);
     peer.link.outbox.send(&frame);
     // The fallback should never be needed, because every pending call is answered before its sender is dropped.
     answer.await.unwrap_or(CallAnswer::TimedOut)

@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::super::call::Call;
+use super::super::call_name::CallName;
 use super::super::incarnation::Incarnation;
 use super::super::send;
 
@@ -58,7 +59,8 @@ impl<R> Eval<R> {
     async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
         let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
         let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| problem.to_string());
-        match Call::new(Arc::clone(&self.peer), EVAL, frame, decode, |_| None).timeout(self.timeout).await? {
+        let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode, |_| None);
+        match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
             other => Err(self.invalid(&other)),
         }

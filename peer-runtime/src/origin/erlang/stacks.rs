@@ -138,7 +138,7 @@ impl Inspector<'_> {
         calls.sort_by_key(|call| std::cmp::Reverse(call.time));
         let mut places = Vec::new();
         for (call, pid) in calls.iter().zip(pids).take(SHOWN) {
-            places.extend(self.chain(pid).await.map(|chain| (call.function.to_string(), chain)));
+            places.extend(self.chain(pid).await.map(|chain| (call.name.function.to_string(), chain)));
         }
         Some(places)
     }

@@ -49,14 +49,12 @@ impl Described {
 /// by a cast.
 fn described(peer: &Snapshot, running: &[FunctionPlace]) -> Description {
     let mut running: Vec<_> = running.iter().filter(|(node, ..)| node == peer.name()).collect();
-    // The call that runs a rank is named `path (rank N)`. Compare only the path.
-    let is_it = |call: &str, function: &str| call.split(' ').next() == Some(function);
     let mut description = peer.description_with_places(|call| {
-        let at = running.iter().position(|(_, function, _)| is_it(call, function))?;
+        let at = running.iter().position(|(_, function, _)| call == function)?;
         let (.., path) = running.remove(at);
         Some(innermost(path))
     });
-    running.retain(|(_, function, _)| !peer.called().any(|call| is_it(call, function)));
+    running.retain(|(_, function, _)| !peer.called().any(|call| call == function));
     let by_cast = |(_, function, path): &FunctionPlace| format!("`{function}` {}, by a cast", innermost(path));
     description.calls.extend(running.into_iter().map(by_cast));
     description
