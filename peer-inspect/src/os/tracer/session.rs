@@ -352,8 +352,8 @@ impl Session {
             {
                 self.leave(Some(Difference::InterruptedCall));
             }
-            // Other interruptions that could not be hidden are not reported. Threads are halted only after a test has
-            // failed, so a halt cannot have caused that failure.
+            // Other interruptions that could not be hidden are not reported. They come from a halt or a pause, and
+            // the book says that those can interrupt a system call.
             Repair::Failed | Repair::Done => {}
         }
         None

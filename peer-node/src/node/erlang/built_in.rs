@@ -145,7 +145,7 @@ fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> 
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
-    // This cannot fail: two concurrent calls would have used the same name, so only one of them could have joined.
+    // This fails only if a concurrent call has joined under another name. The node then keeps that name.
     let _ = erlang.cluster.set(joined);
     Ok(pid)
 }

@@ -115,9 +115,9 @@ pub enum Shutdown {
     /// [`exec`](crate::StartOptions::exec)) and has no stop hooks, it gets SIGTERM instead, as it would in production.
     /// See [`node::on_stop`](crate::node::on_stop).
     ///
-    /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must exit with status 0
-    /// within the time-out. Otherwise the test fails, as it does after a crash. To let the test pass despite a failed
-    /// stop, call [`exit_status`](crate::Peer::exit_status) after `stop`.
+    /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must exit within the
+    /// time-out, either with status 0 or 143, or by SIGTERM. Otherwise the test fails, as it does after a crash. To let
+    /// the test pass despite a failed stop, call [`exit_status`](crate::Peer::exit_status) after `stop`.
     Graceful(Duration),
     /// Sends the signal to the process, and waits up to the given time-out for the process to exit.
     Signal(Signal, Duration),

@@ -113,7 +113,8 @@ impl StartOptions {
         self.own_dir |= self.disk;
     }
 
-    /// Makes paths absolute, so that a restart finds them after the origin has changed its directory.
+    /// Fixes the choices that must stay the same across restarts: the connection of a peer on another host, the OTP
+    /// release, and the absolute path of `current_dir`, since the origin may change its own directory later.
     pub(crate) fn settled(mut self) -> Result<Self, Error> {
         if self.on.is_some() {
             // All traffic goes through the connection to the host, so the option `connection` does not apply.
