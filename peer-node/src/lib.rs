@@ -38,7 +38,8 @@
 //! - `erlang`: adds the module `erlang`, and lets an Erlang node start this server as its peer. The feature `erlang` of
 //!   the crate `peer` also enables this feature.
 
-#![cfg_attr(docsrs, feature(doc_cfg))]
+// Without `hide`, every item would be marked "Unix only", although Windows has stubs.
+#![cfg_attr(docsrs, feature(doc_cfg), doc(auto_cfg(hide(unix))))]
 
 // The hidden modules are the interface to `peer-runtime`. Each module imports only the modules that are declared above
 // it.

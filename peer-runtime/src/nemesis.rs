@@ -1,4 +1,6 @@
 //! Injects a seeded schedule of faults while a workload runs. See [`Nemesis`].
+//!
+//! Needs the feature `faults`.
 
 mod builder;
 mod crashes;

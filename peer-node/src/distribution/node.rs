@@ -41,7 +41,7 @@ use crate::term::{self, Atom, Pid, Reference};
 /// send messages to its [`Process`]es.
 ///
 /// By default, the node uses a private EPMD (Erlang's port mapper daemon) inside this process. So the nodes of a test
-/// never touch the machine's EPMD, and leave no daemon behind. [`Erlang::cluster`](crate::erlang::Erlang::cluster)
+/// never touch the machine's EPMD, and leave no daemon behind. The option `peer::erlang::Erlang::cluster`
 /// starts Erlang nodes that join the cluster. If you start `erl` yourself, set the environment variable
 /// `ERL_EPMD_PORT`, use the same cookie, and pass `-start_epmd false`.
 ///
@@ -97,7 +97,7 @@ pub struct NodeOptions {
 
 impl NodeOptions {
     /// Sets the name: `name@host`, or `name` alone for `name@localhost`. The default is a
-    /// [random name](crate::random_name) on `localhost`.
+    /// random name on `localhost`.
     ///
     /// The node listens on the loopback interface if its host resolves to a loopback address, and on all interfaces
     /// otherwise.
@@ -275,7 +275,7 @@ impl Node {
     }
 
     /// Returns the cookie. You need it to start an Erlang node without
-    /// [`Erlang::cluster`](crate::erlang::Erlang::cluster). Note that other users of the machine can read a cookie that
+    /// the option `peer::erlang::Erlang::cluster`. Note that other users of the machine can read a cookie that
     /// is passed on a command line.
     pub fn cookie(&self) -> &str {
         &self.cluster.own.cookie
@@ -346,7 +346,7 @@ impl Node {
     }
 
     /// Calls a function on another node. The arguments are a tuple of serde values, such as `&(1, "two")`. OTP's
-    /// `erpc:call/4`. It corresponds to [`Peer::apply`](crate::Peer::apply), not to `Peer::call`.
+    /// `erpc:call/4`. It corresponds to `Peer::apply`, not to `Peer::call`.
     ///
     /// # Errors
     /// - The function raises an exception ([`exception`](Error::exception)).

@@ -45,7 +45,7 @@ const STARTER: &str = "erl_child_setup";
 
 /// Returns the node that represents this process in its origin's cluster, or `None` if the process is in no cluster. A
 /// process is in a cluster if it is a named peer of an Erlang origin, or if it uses
-/// [`Connection::Distribution`](crate::Connection::Distribution).
+/// `peer::Connection::Distribution`.
 ///
 /// Needs the feature `erlang`.
 ///
