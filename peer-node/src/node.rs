@@ -106,9 +106,8 @@ impl Node {
     /// A test may stop the node right after this call. So set up the shutdown first: register stop hooks, call
     /// [`stopping`] or install a SIGTERM handler.
     ///
-    /// If main sets up the shutdown just after this call instead, `Shutdown::Graceful` still waits for that setup. The
-    /// wait ends 500 ms after the main thread first blocks. The kernel can block a thread at any time, even one that
-    /// only computes. So finish the setup within 500 ms of this call.
+    /// `main` may also set up the shutdown after this call, if it does so within 500 ms. `Shutdown::Graceful` waits for
+    /// the setup until 500 ms after the main thread first blocks, which can happen at any time after this call.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
             node.started();

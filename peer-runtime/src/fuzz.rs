@@ -37,7 +37,8 @@ pub use stream::frames;
 #[cfg(feature = "erlang")]
 pub use terms::terms;
 
-// This target is not in `TARGETS`, because the build of the unit tests lacks the types that the target reads.
+// This fuzz target is not in `TARGETS`: it reads tokio's types from its own debug information, and the unit tests are
+// built without that information.
 #[cfg(all(fuzzing, stacks))]
 pub use peer_inspect::garbage::tasks;
 

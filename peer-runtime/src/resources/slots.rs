@@ -134,7 +134,7 @@ static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
     open().inspect_err(report).ok()
 });
 
-/// The reason why tests run without a budget. It is stored until [`take_problem`] removes it.
+/// The reason why the number of running nodes is not limited by slots. It is stored until [`take_problem`] removes it.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
 fn report(error: &io::Error) {

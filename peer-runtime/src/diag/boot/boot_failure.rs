@@ -34,8 +34,8 @@ pub(crate) enum BootPhase {
     /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose the node's executable,
     /// and false if the node runs the origin's executable.
     Hello { has_exec: bool },
-    /// The executable from the option `exec` rejected the `--peer-node` argument, which should have made it a node. It
-    /// printed an error about that argument.
+    /// The executable from the option `exec` printed an error about the argument `--peer-node`. An executable that
+    /// can run as a node accepts that argument.
     Refused,
     /// The node had sent its `Hello` message, but not its `Started` message.
     Entered { has_exec: bool },

@@ -22,8 +22,9 @@ use crate::util::cargo;
 /// How long the nodes of a failed test may take to list their panics.
 const PANIC_LIST: Duration = Duration::from_millis(500);
 
-/// The maximum number of panics that are read from log lines, and the maximum length of a panic message in bytes.
+/// The maximum number of panics that are read from log lines.
 const LOGGED: usize = 256;
+/// The maximum length of a panic message, in bytes.
 const MESSAGE: usize = 300;
 
 /// The information that the nodes returned when they were asked about their panics.

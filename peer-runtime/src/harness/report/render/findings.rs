@@ -154,7 +154,7 @@ fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String 
     let (kind, place) = (example.kind(), example.trace.place());
     let has = match own {
         0 => format!("lacks a {kind}{function} that all other nodes have"),
-        _ => format!("has only {own} of the {usual} {kind}s{function} that each other node has"),
+        _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),
     };
     format!("{node} {has}: either that work has ended, or the node has another role; on {} it is {place}", example.node)
 }
