@@ -140,13 +140,14 @@ fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
 
 /// Makes a running node join a cluster.
 fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
+    let already = || "the node is already distributed".to_owned();
     let Some(erlang) = node.erlang.as_ref().filter(|erlang| erlang.cluster.get().is_none()) else {
-        return Err("the node is already distributed".to_owned());
+        return Err(already());
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
-    // This fails only if a concurrent call has joined under another name. The node then keeps that name.
-    let _ = erlang.cluster.set(joined);
+    // A concurrent call may have joined under another name in the meantime.
+    erlang.cluster.set(joined).map_err(|_| already())?;
     Ok(pid)
 }
 
