@@ -140,6 +140,38 @@ fn so_is_a_program_that_is_not_written_in_rust() {
     shows_the_leak("leaking_program", 0);
 }
 
+/// Starts a healthy server with a connection in its queue. Its thread is runnable but does not accept at once, as on a
+/// busy machine.
+#[remote]
+fn serve_after_some_work() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    std::thread::spawn(move || {
+        let began = std::time::Instant::now();
+        while began.elapsed() < Duration::from_millis(15) {
+            std::hint::spin_loop();
+        }
+        let _connection = (client, listener.accept().unwrap());
+        loop {
+            std::thread::park();
+        }
+    });
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "run by the tests of this file"]
+async fn healthy_node(nodes: Nodes) -> peer::Result {
+    nodes[0].call(serve_after_some_work, ()).await?;
+    Err("the test is wrong".into())
+}
+
+#[peer_test]
+fn a_connection_that_a_node_is_about_to_accept_is_not_shown() {
+    let (report, summary) = fail("healthy_node");
+    assert!(!report.contains("not accepted"), "{report}");
+    assert_eq!(summary["nodes"][0]["listeners"][0]["unaccepted"], 0);
+}
+
 /// The first server is healthy. The others cannot reach their primary.
 #[peer_test]
 #[ignore = "run by the tests of this file"]

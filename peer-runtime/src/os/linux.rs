@@ -27,6 +27,8 @@ mod short_path;
 mod signals;
 #[cfg(feature = "erlang")]
 mod tcp_owner;
+#[cfg(feature = "test")]
+mod turns;
 
 pub(crate) use clone::spawn;
 pub(crate) use files::{OPEN_TO_ENTER, RECEIVE_PRIVATELY, written_files};

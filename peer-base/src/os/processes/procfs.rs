@@ -72,6 +72,25 @@ impl Seen {
     }
 }
 
+/// How much a process has run, and whether it wants to run now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Activity {
+    /// Whether one of its threads is running or is waiting for a CPU.
+    pub is_runnable: bool,
+    /// The CPU time of all its threads, in steps of a hundredth of a second.
+    pub cpu_time: Duration,
+}
+
+impl Activity {
+    pub fn read(pid: u32) -> Option<Self> {
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        // The user time and the system time are fields 14 and 15 of the `stat` file.
+        let ticks: u64 = after_name(&stat)?.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
+        let is_runnable = |stat: Vec<u8>| after_name(&stat).and_then(|mut fields| fields.next()) == Some("R");
+        Some(Self { is_runnable: thread_stats(pid).any(is_runnable), cpu_time: Duration::from_millis(ticks * 10) })
+    }
+}
+
 /// Whether a process is exiting or has exited. This becomes true before any other process can notice the exit, because
 /// the kernel sets the exiting flag before it closes the process's files.
 pub fn is_exiting(pid: u32) -> bool {

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::orphans::listed_children;
+use super::turns::wait_for_turns;
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
 use crate::os::tcp_table::{self, TcpState};
 
@@ -18,9 +19,22 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 
 /// Reads the limits of each process together with its descendants, since a script or a supervisor may have started the
 /// actual server. Values that cannot be read are omitted.
+///
+/// Every connection spends a moment in the queue of its listener, also that of a readiness probe. So if a queue is not
+/// empty, the server first gets its turn on a CPU, and then its listeners are read again.
 pub(crate) fn read_limits(pids: &[u32]) -> Vec<Limits> {
+    let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid)).collect();
     let mut namespaces = Namespaces::new();
-    pids.iter().map(|pid| of_tree(&tree(*pid), &mut namespaces)).collect()
+    let mut all: Vec<Limits> = trees.iter().map(|tree| of_tree(tree, &mut namespaces)).collect();
+
+    let has_queue = |limits: &Limits| limits.listeners.iter().any(|listener| listener.unaccepted > 0);
+    let queued: Vec<_> = trees.iter().zip(&mut all).filter(|(_, limits)| has_queue(limits)).collect();
+    wait_for_turns(queued.iter().flat_map(|(tree, _)| tree.iter().copied()));
+    namespaces.clear();
+    for (tree, limits) in queued {
+        limits.listeners = of_tree(tree, &mut namespaces).listeners;
+    }
+    all
 }
 
 fn tree(root: u32) -> Vec<u32> {
