@@ -33,20 +33,21 @@ pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
 }
 
 /// Returns one actor of each kind that the node has spawned. Actors that serve clients are excluded, because they come
-/// and go.
+/// and go. So are actors whose socket was opened after the node's sockets were read.
 fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
-    let is_accepted = |resource| match resource {
+    let is_passing = |resource| match resource {
         Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))
-            .is_some_and(|it| !it.is_listener && node.sockets.listener(it.endpoint.local).is_some()),
+            .is_none_or(|it| !it.is_listener && node.sockets.listener(it.endpoint.local).is_some()),
         _ => false,
     };
     let mut kinds: BTreeMap<_, _> = node.actors.iter().map(|actor| (actor.spawned, actor)).collect();
-    kinds.retain(|spawned, actor| *spawned != 0 && !actor.is_handler && !actor.resources().any(is_accepted));
+    kinds.retain(|spawned, actor| *spawned != 0 && !actor.is_handler && !actor.resources().any(is_passing));
     kinds
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::actor::Holding;
     use super::super::sockets::Sockets;
     use super::*;
     use peer_base::diag::node_id::NodeId;
@@ -66,6 +67,14 @@ mod tests {
         let states: Vec<_> =
             nodes.iter().map(|(actors, counts)| (NodeState { id: &id, actors, sockets: &sockets }, counts)).collect();
         of(&states).iter().map(|missing| missing.counts).collect()
+    }
+
+    #[test]
+    fn a_task_with_a_new_socket_is_no_background_work() {
+        let holder = Actor { spawned: 8, holds: vec![Holding::Sure(Resource::Socket(3))], ..Actor::default() };
+        let actors = [Actor { spawned: 7, ..Actor::default() }, holder];
+        let node = NodeState { id: &NodeId::named("a"), actors: &actors, sockets: &Sockets::default() };
+        assert_eq!(background(&node).into_keys().collect::<Vec<_>>(), [7]);
     }
 
     #[test]

@@ -34,6 +34,8 @@ pub struct Sample {
     status: String,
     /// Whether the tracer found the process stopped by a signal. `status` does not show this for a traced process.
     was_stopped: bool,
+    /// The threads that were not asleep just before the tracer stopped them.
+    pub(super) awake: Vec<u32>,
     /// Whether the process runs on this machine, so that its file paths are valid here.
     pub(super) is_here: bool,
 }
@@ -65,14 +67,14 @@ impl Sample {
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
         let executable = (Inspected(pid).executable_name()?, Inspected(pid).executable()?);
         let status = Inspected(pid).status()?;
-        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: true })
+        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
     }
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
     /// as the current process.
     pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
         let executable = (executable, Inspected::own().executable()?);
-        Ok(Self { threads, maps, executable, status, was_stopped: false, is_here: false })
+        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: false })
     }
 
     /// Samples the thread that crashes.
@@ -106,6 +108,8 @@ impl Sample {
         // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
         let tids: Vec<u32> = Inspected(pid).threads().collect();
+        let is_awake = |tid: &u32| Inspected(pid).thread_status(*tid).is_ok_and(|it| !it.contains("\nState:\tS"));
+        let awake = tids.iter().copied().filter(is_awake).collect();
         let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
         if halt.threads.is_empty() && !sample.is_stopped() {
             return Err(io::ErrorKind::PermissionDenied.into());
@@ -115,7 +119,7 @@ impl Sample {
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
         drop(halt);
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
-        Ok(Self { threads, was_stopped, ..sample })
+        Ok(Self { threads, was_stopped, awake, ..sample })
     }
 }
 

@@ -117,11 +117,14 @@ impl Sampled {
     }
 
     /// Finds missing threads and tasks by comparing nodes that run the same executable and were inspected completely.
+    /// A node is not compared if it was sampled at a moment that hides some of its work.
     fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
         let mut executables = BTreeMap::<_, Vec<_>>::new();
-        for ((node, state), inspection) in self.nodes.iter().zip(states).zip(all) {
+        for (((node, threads), state), inspection) in self.threads().zip(states).zip(all) {
+            let is_awake = |tid| node.sample.awake.contains(&tid);
+            let is_unclear = threads.iter().any(|thread| thread.tid.is_some_and(is_awake) && thread.hides_its_work());
             // Skip a node that runs no user code, because it has a different role.
-            if inspection.notes.is_empty() && !inspection.spawned.is_empty() {
+            if inspection.notes.is_empty() && !inspection.spawned.is_empty() && !is_unclear {
                 executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
         }

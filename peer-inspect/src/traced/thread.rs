@@ -75,6 +75,15 @@ impl Thread {
         Some(Actor { is_thread: true, frames, waits, is_in_runtime, spawned, ..Actor::default() })
     }
 
+    /// Returns whether the stack hides what a running thread was spawned for. That is so if the thread has not reached
+    /// user code yet, or if it is polling the future of `block_on`, which can be read only between two polls.
+    pub(super) fn hides_its_work(&self) -> bool {
+        match self.actor() {
+            Some(actor) => self.is_in("::block_on") && !actor.is_in_block_on(),
+            None => !self.is_in("tokio::runtime::"),
+        }
+    }
+
     /// Returns the standard library lock that contains the awaited futex. The writers of an `RwLock` sleep on the
     /// lock's second 32-bit word, so for them the lock begins 4 bytes before the futex.
     fn lock(&self) -> Option<Resource> {
@@ -111,6 +120,31 @@ impl Thread {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user code.
+    fn thread(functions: &[&str]) -> Thread {
+        let file = |function: &str| if function.starts_with("kv::") { "src/kv.rs:1:5" } else { "/rustc/0/lib.rs:1:5" };
+        let frames = functions.iter().map(|it| StackFrame::at((*it).to_owned(), file(it), "")).collect();
+        let call = |function: &&str| Call {
+            function: (*function).to_owned(),
+            start: 0,
+            address: 0,
+            start_in_file: 0,
+            users_line: None,
+            registers: [0; 2],
+        };
+        Thread { frames, calls: functions.iter().map(call).collect(), ..Thread::default() }
+    }
+
+    #[test]
+    fn a_new_thread_and_a_poll_of_main_hide_their_work() {
+        let block_on = "tokio::runtime::runtime::Runtime::block_on";
+        assert!(thread(&["std::sys::thread::Thread::new::thread_start"]).hides_its_work());
+        assert!(thread(&["kv::main::{{closure}}", block_on, "kv::main"]).hides_its_work());
+        assert!(!thread(&[block_on, "kv::main"]).hides_its_work());
+        assert!(!thread(&["kv::flush"]).hides_its_work());
+        assert!(!thread(&["tokio::runtime::scheduler::multi_thread::worker::run"]).hides_its_work());
+    }
 
     #[test]
     fn a_remote_function_is_found_by_its_path() {

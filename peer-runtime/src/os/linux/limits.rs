@@ -20,8 +20,8 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 /// Reads the limits of each process together with its descendants, since a script or a supervisor may have started the
 /// actual server. Values that cannot be read are omitted.
 ///
-/// Every connection spends a moment in the queue of its listener, also that of a readiness probe. So if a queue is not
-/// empty, the server first gets its turn on a CPU, and then its listeners are read again.
+/// Every connection spends a moment in the queue of its listener, including the connection of a readiness probe. So if
+/// a queue is not empty, the server first gets its turn on a CPU, and then its listeners are read again.
 pub(crate) fn read_limits(pids: &[u32]) -> Vec<Limits> {
     let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid)).collect();
     let mut namespaces = Namespaces::new();
