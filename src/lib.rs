@@ -120,7 +120,7 @@ pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
 #[cfg(all(unix, feature = "test"))]
 pub use peer_runtime::{Member, Rank, TestStatus, TestWriter, comment, skip, test_writer};
 #[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{history, nemesis};
+pub use peer_runtime::{exploration, history, nemesis};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]

@@ -30,9 +30,9 @@ mod view;
 pub use crash_watch::{Condition, CrashWatch, Look, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
-pub use none::{OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
+pub use none::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
-pub use traced::{OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
+pub use traced::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
 pub use view::{Connection, Functions, NodeStacks, Stack};

@@ -89,6 +89,22 @@ impl OwnStack {
     }
 }
 
+/// A stand-in for a copy of a blocked thread's stack.
+#[derive(Debug)]
+pub struct BlockedStack;
+
+impl BlockedStack {
+    /// Returns a value without copying the stack.
+    pub fn take(_: u32) -> Self {
+        Self
+    }
+
+    /// Returns `None`, because the source location is unknown.
+    pub fn path(&self) -> Option<String> {
+        None
+    }
+}
+
 /// A stand-in for a thread of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnThread;

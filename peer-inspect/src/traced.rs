@@ -1,6 +1,7 @@
 //! The implementation of the `stacks` feature.
 
 mod actor;
+mod blocked;
 mod budget;
 mod chains;
 mod connections;
@@ -37,6 +38,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+pub use blocked::BlockedStack;
 pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 use progress::Baseline;

@@ -25,7 +25,7 @@ mod tests;
 
 pub use console::console;
 #[cfg(feature = "faults")]
-pub use faults::{histories, schedules};
+pub use faults::{crash_states, histories, schedules};
 pub use hello::hello;
 pub use http::http;
 pub use logs::logs;
@@ -49,6 +49,8 @@ pub type Target = fn(&[u8]) -> bool;
 /// here, a binary in `fuzz/`, and seeds in `fuzz/seeds.rs`. The tests report any missing part.
 pub const TARGETS: &[(&str, Target)] = &[
     ("console", console),
+    #[cfg(feature = "faults")]
+    ("crash_states", crash_states),
     ("frames", frames),
     ("hello", hello),
     #[cfg(feature = "faults")]

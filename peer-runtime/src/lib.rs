@@ -32,6 +32,9 @@ mod scope;
 #[cfg(feature = "faults")]
 pub mod nemesis;
 
+#[cfg(feature = "faults")]
+pub mod exploration;
+
 #[cfg(feature = "test")]
 mod harness;
 

@@ -8,8 +8,10 @@ pub(crate) mod slots;
 
 use ports::Ports;
 use priv_dir::PrivDir;
-#[cfg(hosts)]
+#[cfg(any(hosts, feature = "faults"))]
 pub(crate) use priv_dir::remove;
+#[cfg(feature = "faults")]
+pub(crate) use priv_dir_name::remove_short_links;
 pub(crate) use priv_dir_name::{base, shortened};
 
 /// The directory and the ports of one scope. Each is allocated on first use.

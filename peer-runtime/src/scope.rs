@@ -10,6 +10,8 @@ mod handle;
 mod incidents;
 pub(crate) mod lane;
 #[cfg(feature = "faults")]
+mod nested;
+#[cfg(feature = "faults")]
 pub(crate) mod network;
 mod nodes;
 #[cfg(feature = "test")]
@@ -17,6 +19,8 @@ mod panics;
 mod peers;
 mod printed_panics;
 mod program;
+#[cfg(feature = "faults")]
+pub(crate) mod progress;
 mod route;
 #[cfg(feature = "test")]
 mod settle;
@@ -49,3 +53,5 @@ pub(crate) use {
     stale::stale_handles,
     survivors::{UnlinkedExit, has_survivors, remaining_scopes},
 };
+#[cfg(feature = "faults")]
+pub(crate) use {handle::Replayable, nested::Nested};

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +12,9 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 static char text[] = "new";
@@ -65,7 +68,9 @@ static void create_synchronous(void) {
 
 static void create_nameless(int flags) {
     int fd = put(open(".", O_WRONLY | O_TMPFILE | flags, 0600));
-    assert((flags || fsync(fd) == 0) && linkat(AT_FDCWD, path_of(fd), AT_FDCWD, "b", AT_SYMLINK_FOLLOW) == 0);
+    assert(flags || fsync(fd) == 0);
+    if (is("footer")) put(fd);
+    assert(linkat(AT_FDCWD, path_of(fd), AT_FDCWD, "b", AT_SYMLINK_FOLLOW) == 0);
     replace();
 }
 
@@ -94,6 +99,32 @@ static void import_synchronous(const char *path, int (*import)(const char *, con
     put(fd);
 }
 
+static void put_direct(int fd) {
+    static _Alignas(4096) char page[4096] = "new";
+    assert(fcntl(fd, F_SETFL, O_DIRECT) == 0 && write(fd, page, sizeof page) == sizeof page);
+}
+
+// Writes the file to the real disk, and removes its first 128 pages from the page cache.
+static void evict(int fd) {
+    assert(sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) == 0);
+    assert(posix_fadvise(fd, 0, 128 * 4096, POSIX_FADV_DONTNEED) == 0);
+}
+
+static int has_cachestat_on_ext4(int fd) {
+    struct statfs system;
+    uint64_t range[2] = {0}, counts[5];
+    int is_ext4 = fstatfs(fd, &system) == 0 && system.f_type == 0xef53 && system.f_bsize == 4096;
+    return is_ext4 && getpagesize() == 4096 && syscall(451, fd, range, counts, 0) == 0;
+}
+
+static void ignore(int number) { (void)number; }
+
+static void sync_under_a_timer(int fd) {
+    assert(sigaction(SIGALRM, &(struct sigaction){.sa_handler = ignore, .sa_flags = SA_RESTART}, NULL) == 0);
+    assert(setitimer(ITIMER_REAL, &(struct itimerval){{0, 50000}, {0, 50000}}, NULL) == 0);
+    assert(fsync(put(fd)) == 0);
+}
+
 int main(int count, char **arguments) {
     way = arguments[count - 1];
     int fd = open("a", O_RDWR);
@@ -103,7 +134,7 @@ int main(int count, char **arguments) {
     else if (is("reopen")) put(open(path_of(fd), O_WRONLY | O_DSYNC));
     else if (is("openat2")) put(syscall(SYS_openat2, AT_FDCWD, "a", how, sizeof how));
     else if (is("O_CREAT")) create_synchronous();
-    else if (is("O_TMPFILE")) create_nameless(0);
+    else if (is("O_TMPFILE") || is("footer")) create_nameless(0);
     else if (is("O_TMPFILE+O_SYNC")) create_nameless(O_SYNC);
     else if (is("mapped_outside")) map_outside();
     else if (is("reused_inode")) reuse_mapped_inode();
@@ -118,6 +149,10 @@ int main(int count, char **arguments) {
     else if (is("aio_dsync")) submit(fd, IOCB_CMD_PWRITE, RWF_DSYNC);
     else if (is("aio_write")) submit(fd, IOCB_CMD_PWRITE, 0);
     else if (is("sync_file_range")) assert(sync_file_range(put(fd), 0, 0, SYNC_FILE_RANGE_WRITE) == 0);
+    else if (is("F_SETFL")) put_direct(fd);
+    else if (is("DONTNEED")) evict(fd);
+    else if (is("cachestat")) return !has_cachestat_on_ext4(fd);
+    else if (is("timer")) sync_under_a_timer(fd);
     else if (is("O_PATH")) assert(put(fd) && fsync(open("a", O_PATH)) < 0 && errno == EBADF && fsync(999) < 0);
     // The filter of a container may refuse it first.
     else if (is("io_uring")) assert(syscall(SYS_io_uring_setup, 1, ring) < 0 && (errno == ENOSYS || errno == EPERM));

@@ -1,12 +1,12 @@
 //! The ways to sync besides `fsync`, and calls that only resemble a sync.
 
 use peer::prelude::*;
-use support::{command, root, run, says};
+use support::{command, driven, root, run, says};
 
-use crate::shell::{after, check, list};
+use crate::shell::{self, after, check, list, survivors};
 
 /// Compiles the program. Returns a script that lacks only its argument.
-fn script() -> String {
+pub(crate) fn script() -> String {
     let (program, source) = (priv_dir().unwrap().join("calls"), root().join("tests/disks/calls.c"));
     run(command("cc").arg("-o").args([program, source])).passed();
     "put a old; sync a; ../calls".to_owned()
@@ -61,4 +61,48 @@ async fn a_sync_that_cannot_be_inspected_meets_the_fault() -> peer::Result {
     shell.input("../calls undumpable\n")?;
     shell.disk().held().await?;
     Ok(shell.kill().await?)
+}
+
+#[peer_test]
+async fn a_file_that_gets_its_name_later_loses_what_it_has_not_synced() {
+    check(&[
+        (&format!("{} footer", script()), "a=new"),
+        ("put ../x 1; sync ../x; put ../x 2; mv ../x a; sync .", "a=1"),
+    ])
+    .await;
+}
+
+#[peer_test]
+async fn a_power_loss_mentions_sync_file_range() -> peer::Result {
+    let script = format!("{} sync_file_range", script());
+    says(after(&script).await.power_off().await?, &[r#""a" lost 3 bytes; the node called `sync_file_range`"#]);
+    let loss = after(&format!("{script}; sync a; put a 1")).await.power_off().await?;
+    assert!(!loss.to_string().contains("sync_file_range"), "{loss}");
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn delays_a_sync_under_a_timer() -> peer::Result {
+    let shell = after(&format!("{} pwritev2", script())).await;
+    shell.disk().delay_syncs(Duration::from_millis(400)).await?;
+    shell::run(&shell, "../calls timer").await;
+    assert_eq!(survivors(&shell).await, "a=new");
+    Ok(())
+}
+
+/// Like Linux before 5.19, the filter refuses the flag that protects a suspended call from signals.
+#[peer_test]
+fn a_delayed_sync_returns_although_signals_restart_it() -> peer::Result {
+    use seccompiler::{SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule};
+    let flag = 1 << 5;
+    let rule =
+        SeccompRule::new(vec![SeccompCondition::new(1, SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(flag), flag)?])?;
+    let (rules, refuse) = ([(libc::SYS_seccomp, vec![rule])].into(), SeccompAction::Errno(libc::EINVAL as u32));
+    let filter: seccompiler::BpfProgram =
+        SeccompFilter::new(rules, SeccompAction::Allow, refuse, std::env::consts::ARCH.try_into()?)?.try_into()?;
+    let mut test = driven!("delays_a_sync_under_a_timer");
+    let filtered = std::thread::spawn(move || seccompiler::apply_filter(&filter).map(|()| run(&mut test)));
+    filtered.join().unwrap()?.passed();
+    Ok(())
 }

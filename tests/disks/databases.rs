@@ -9,10 +9,17 @@ use support::installed::installed;
 use support::{DEADLINE, gone};
 
 use crate::rounds::seeds;
+use crate::torn::cut_during_a_sync;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Cut {
+    Plain,
+    Torn,
+}
 
 /// Cuts the power in each round. `count` returns a peer that prints the stored number, and then each acknowledged
 /// increment. Returns how many acknowledged increments were lost.
-async fn lost_writes(server: &Peer, count: impl AsyncFn() -> peer::Result<Peer>) -> peer::Result<u64> {
+async fn lost_writes(server: &Peer, cut: Cut, count: impl AsyncFn() -> peer::Result<Peer>) -> peer::Result<u64> {
     let is_number = |line: &str| line.parse::<u64>().is_ok();
     let stored = async |client: &Peer| -> peer::Result<u64> {
         Ok(client.wait_for_line(is_number).timeout(DEADLINE).await?.text().parse()?)
@@ -21,7 +28,11 @@ async fn lost_writes(server: &Peer, count: impl AsyncFn() -> peer::Result<Peer>)
     for seed in seeds(2) {
         let target = stored(&client).await? + Xoshiro256PlusPlus::seed_from_u64(seed).random_range(1..150);
         client.wait_for_line(move |line: &str| line.parse().is_ok_and(|n: u64| n >= target)).timeout(DEADLINE).await?;
-        server.power_off().await?;
+        if cut == Cut::Torn {
+            cut_during_a_sync(server, seed).await?
+        } else {
+            server.power_off().await?
+        };
         gone(&client).await;
         let acknowledged: u64 = client.output().iter().filter_map(|line| line.text().parse().ok()).max().unwrap();
         server.restart().await?;
@@ -46,7 +57,7 @@ async fn redis(appendfsync: &str, rewrite_size: &str) -> peer::Result<u64> {
     let options = on_disk(&format!("redis-{appendfsync}")).program(installed("redis-server", "redis-server"));
     let server = ct_peer!(options.args(settings.split(' ')).ready(Ready::Line("Ready to accept"))).await?;
     let script = format!(r#""$0" -p {port} incrby n 0 && exec "$0" -p {port} -r -1 incr n"#);
-    lost_writes(&server, async || Ok(ct_peer!({ program: "sh", args: ["-c", &script, &cli] }).await?)).await
+    lost_writes(&server, Cut::Plain, async || Ok(ct_peer!({ program: "sh", args: ["-c", &script, &cli] }).await?)).await
 }
 
 #[peer_test(timetrap = "20m")]
@@ -77,7 +88,7 @@ async fn sqlite(journal: &str, synchronous: &str, checkpoint: u32) -> peer::Resu
         .into_iter()
         .fold(options, StartOptions::arg);
     let shell = ct_peer!(options).await?;
-    lost_writes(&shell, async || Ok(shell.clone())).await
+    lost_writes(&shell, Cut::Plain, async || Ok(shell.clone())).await
 }
 
 #[peer_test(timetrap = "20m")]
@@ -95,8 +106,8 @@ fn unprivileged_shell() -> (&'static str, Vec<&'static str>) {
     if rustix::process::geteuid().is_root() { ("setpriv", drop.split(' ').collect()) } else { ("sh", Vec::new()) }
 }
 
-#[peer_test(timetrap = "60m")]
-async fn postgres_loses_nothing_with_any_wal_sync_method() -> peer::Result {
+/// Returns how many writes PostgreSQL loses with each of these settings.
+async fn postgres(all_settings: &[&str], cut: Cut) -> peer::Result<Vec<u64>> {
     let ([initdb, postgres, psql], port) =
         (["initdb", "postgres", "psql"].map(|name| installed(name, "postgresql")), free_port()?);
     // A small log has frequent checkpoints, and recycles its segments.
@@ -111,16 +122,33 @@ async fn postgres_loses_nothing_with_any_wal_sync_method() -> peer::Result {
     let count = async || {
         Ok(ct_peer!({ program: "sh", args: ["-c", &script, &psql, "-qAtX", "-vON_ERROR_STOP=1", &database] }).await?)
     };
-    let lost_with = async |settings: &str| {
+    let mut losses = Vec::new();
+    for settings in all_settings {
         println!("{settings}");
         server.stop().await?;
         std::fs::write(server.priv_dir()?.join("data/postgresql.auto.conf"), settings)?;
         server.restart().await?;
-        lost_writes(&server, &count).await
-    };
-    for method in ["fdatasync", "fsync", "open_datasync", "open_sync"] {
-        assert_eq!(lost_with(&format!("wal_sync_method = {method}")).await?, 0, "{method}");
+        losses.push(lost_writes(&server, cut, &count).await?);
     }
-    assert!(lost_with("fsync = off").await? > 0);
+    Ok(losses)
+}
+
+#[peer_test(timetrap = "60m")]
+async fn postgres_loses_nothing_with_any_wal_sync_method() -> peer::Result {
+    let settings = [
+        "wal_sync_method = fdatasync",
+        "wal_sync_method = fsync",
+        "wal_sync_method = open_datasync",
+        "wal_sync_method = open_sync",
+        "fsync = off",
+    ];
+    let losses = postgres(&settings, Cut::Plain).await?;
+    assert!(matches!(losses[..], [0, 0, 0, 0, (1..)]), "{losses:?}");
+    Ok(())
+}
+
+#[peer_test(timetrap = "60m")]
+async fn postgres_survives_torn_power_losses() -> peer::Result {
+    assert_eq!(postgres(&["wal_sync_method = fdatasync"], Cut::Torn).await?, [0]);
     Ok(())
 }

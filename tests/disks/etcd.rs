@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::rounds::seeds;
+use crate::torn::cut_during_a_sync;
 
 /// Finds an etcd in `PATH` with or without the bug, which 3.4.21 and 3.5.5 fixed.
 fn etcd(is_fixed: bool, install: &str) -> PathBuf {
@@ -25,11 +26,10 @@ fn etcd(is_fixed: bool, install: &str) -> PathBuf {
     })
 }
 
-async fn start(etcd: &Path) -> peer::Result<Peer> {
+async fn start(etcd: &Path, more_flags: &str) -> peer::Result<Peer> {
     let (client, raft) = (free_port()?, free_port()?);
-    // The database file is not synced meanwhile: a held sync of it would block the write.
     let flags = format!(
-        "--data-dir=data --heartbeat-interval=20 --election-timeout=100 --backend-batch-interval=1h \
+        "--data-dir=data --heartbeat-interval=20 --election-timeout=100 {more_flags} \
          --listen-client-urls=http://127.0.0.1:{client} --advertise-client-urls=http://127.0.0.1:{client} \
          --listen-peer-urls=http://127.0.0.1:{raft} --initial-advertise-peer-urls=http://127.0.0.1:{raft} \
          --initial-cluster=default=http://127.0.0.1:{raft}"
@@ -63,7 +63,8 @@ async fn put(port: u16, value: &str) -> bool {
 
 /// Overwrites a value while syncs are held, and cuts the power. Returns whether the lost write was acknowledged.
 async fn acknowledges_a_lost_write(etcd: &Path) -> peer::Result<bool> {
-    let member = start(etcd).await?;
+    // The database file is not synced meanwhile: a held sync of it would block the write.
+    let member = start(etcd, "--backend-batch-interval=1h").await?;
     let port = member.port("client");
     // etcd writes its log in order, so the first write is synced once the second one is acknowledged.
     assert!(put(port, "old0").await && put(port, "old0").await);
@@ -97,4 +98,32 @@ async fn a_fixed_etcd_waits_for_its_sync() -> peer::Result {
         assert!(!acknowledges_a_lost_write(&etcd).await?);
     }
     Ok(())
+}
+
+#[peer_test(timetrap = "20m")]
+async fn a_fixed_etcd_survives_torn_power_losses() -> peer::Result {
+    let member =
+        start(&etcd(true, "apt-get install etcd-server"), "--backend-batch-interval=5ms --snapshot-count=50").await?;
+    // Each value spans several pages.
+    let (port, value, mut stored) = (member.port("client"), |n: u64| format!("{n:08}").repeat(1500), 0);
+    for seed in seeds(2) {
+        for _ in 0..=seed % 20 {
+            stored += 1;
+            assert!(put(port, &value(stored)).await);
+        }
+        let writes = async {
+            while put(port, &value(stored + 1)).await {
+                stored += 1;
+            }
+        };
+        let loss = tokio::join!(cut_during_a_sync(&member, seed), writes).0?;
+        member.restart().await?;
+        let reply = post(port, "range", r#"{"key":"akey"}"#.to_owned()).await?;
+        stored += u64::from(reply.contains(&value(stored + 1)));
+        assert!(
+            reply.contains(&value(stored)) && reply.contains(&format!(r#""version":"{stored}""#)),
+            "{stored}: {reply:.600}\n{loss}"
+        );
+    }
+    Ok(member.kill().await?)
 }

@@ -1,12 +1,15 @@
 //! Power loss and the other faults of a disk.
 //!
 //! `DISK_ROUNDS=100` cuts the power of each database that many times, and `DISK_SEED` selects other moments.
+//! `DISK_STATES=5000` explores at least that many crash states of SQLite.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 mod calls;
 mod databases;
 mod etcd;
+mod exploration;
 mod faults;
+mod large;
 mod lifecycle;
 mod model;
 mod nemesis;
@@ -15,6 +18,9 @@ mod random;
 mod reports;
 mod rounds;
 mod shell;
+mod sqlite;
+mod torn;
+mod unfinished;
 
 use peer::prelude::*;
 

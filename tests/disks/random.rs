@@ -56,11 +56,64 @@ fn sync_each(path: PathBuf) {
     fs::read_dir(path).into_iter().flatten().for_each(|entry| sync_each(entry.unwrap().path()));
 }
 
+/// Makes the disk list so many names that it builds its index of the directory.
+#[remote]
+fn make_the_disk_index() -> peer::Result {
+    fs::create_dir("many")?;
+    (0..200).try_for_each(|name| fs::write(format!("many/{name}"), ""))?;
+    (0..30).try_for_each(|_| sync("many"))?;
+    Ok(fs::remove_dir_all("many").and(sync("."))?)
+}
+
+/// With every other seed, the disk uses its index.
+async fn start(seed: u64) -> peer::Result<Peer> {
+    let node = ct_peer!({ disk: true }).await?;
+    if seed % 2 == 1 {
+        node.call(make_the_disk_index, ()).timeout(support::DEADLINE).await?;
+    }
+    Ok(node)
+}
+
+#[peer_test(timetrap = "10m")]
+async fn failed_syncs_change_nothing_and_later_syncs_save_everything() -> peer::Result {
+    for seed in seeds(12) {
+        let node = start(seed).await?;
+        node.call(shuffle, (seed,)).timeout(support::DEADLINE).await?;
+        node.call(sync_each, (".".into(),)).await?;
+        let mut expected = list(&node.priv_dir()?);
+        node.disk().fail_syncs().await?;
+        node.call(shuffle, (!seed,)).timeout(support::DEADLINE).await?;
+        if seed % 4 < 2 {
+            node.disk().heal().await?;
+            node.call(sync_each, (".".into(),)).await?;
+            expected = list(&node.priv_dir()?);
+        }
+        node.power_off().await?;
+        assert_eq!(list(&node.priv_dir()?), expected, "seed {seed}");
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "10m")]
+async fn a_torn_power_loss_keeps_the_synced_bytes_of_each_file() -> peer::Result {
+    for seed in seeds(12) {
+        let node = start(seed).await?;
+        let synced = node.call(shuffle, (seed,)).timeout(support::DEADLINE).await?;
+        node.disk().tear(seed).await?;
+        let (loss, left) = (node.power_off().await?, texts(&node.priv_dir()?));
+        assert!(
+            synced.iter().all(|text| left.iter().any(|it| it.starts_with(text))),
+            "{synced:?} became {left:?}: {loss}"
+        );
+    }
+    Ok(())
+}
+
 #[peer_test(timetrap = "10m")]
 async fn a_file_that_exists_keeps_exactly_its_synced_bytes() -> peer::Result {
     let mut checked = 0;
     for seed in seeds(20) {
-        let node = ct_peer!({ disk: true }).await?;
+        let node = start(seed).await?;
         let synced = node.call(shuffle, (seed,)).timeout(support::DEADLINE).await?;
         node.power_off().await?;
         let left = texts(&node.priv_dir()?);
@@ -96,7 +149,7 @@ fn race(syncs: u64) -> peer::Result {
 #[peer_test(timetrap = "10m")]
 async fn a_rename_beside_a_sync_is_atomic() -> peer::Result {
     for seed in seeds(5) {
-        let node = ct_peer!({ disk: true }).await?;
+        let node = start(seed).await?;
         node.call(race, (20 + seed % 20,)).timeout(support::DEADLINE).await?;
         node.power_off().await?;
         let left = list(&node.priv_dir()?);

@@ -80,3 +80,27 @@ async fn crashes_before_a_power_loss(nodes: Nodes) -> peer::Result {
 async fn a_power_loss_hides_no_crash() {
     run(&mut driven!("crashes_before_a_power_loss")).failed().says(&["FAILED (crashed)"]);
 }
+
+#[peer_test]
+async fn a_deleted_file_reports_its_lost_truncation() -> peer::Result {
+    let loss = after("put log 12345; sync log; truncate -s 2 log; rm log").await.power_off().await?;
+    says(loss, &[r#""log" regained 3 truncated bytes and is back"#]);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, disks)]
+#[ignore = "another test runs it"]
+async fn times_out_in_a_held_sync(nodes: Nodes) -> peer::Result {
+    nodes[0].disk().hold_syncs().await?;
+    nodes[0].cast(sync, ());
+    nodes[0].disk().held().await?;
+    Ok(nodes[0].call(sync, ()).timeout(support::SHORT).await?)
+}
+
+#[peer_test]
+async fn a_call_that_times_out_in_a_held_sync_has_its_line() {
+    let line = 1 + include_str!("reports.rs").lines().position(|line| line.contains("sync_all")).unwrap();
+    run(&mut driven!("times_out_in_a_held_sync"))
+        .failed()
+        .says(&["holding or delaying a sync", &format!("reports.rs:{line}")]);
+}

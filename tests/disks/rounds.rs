@@ -4,7 +4,10 @@ use std::ops::Range;
 
 /// One seed for each round.
 pub(crate) fn seeds(default_rounds: u64) -> Range<u64> {
-    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect(name));
     let first = number("DISK_SEED", 0);
     first..first + number("DISK_ROUNDS", default_rounds)
+}
+
+pub(crate) fn number(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().expect(name))
 }

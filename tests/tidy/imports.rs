@@ -23,7 +23,7 @@ const LAYERS: &[&[&str]] = &[
     &["net", "disk", "history"],
     &["node", "origin"],
     &["scope"],
-    &["nemesis"],
+    &["nemesis", "exploration"],
     &["harness"],
     &["hook", "private", "fuzz"],
 ];

@@ -69,7 +69,7 @@ pub async fn is_set(flag: &mut watch::Receiver<bool>) {
 pub type Pending<T> = Vec<Pin<Box<dyn Future<Output = T> + Send>>>;
 
 /// Waits until one of `pending` completes, and removes it. Returns `None` if `pending` is empty.
-pub async fn next<T>(pending: &mut Pending<T>) -> Option<T> {
+pub async fn next<F: Future + ?Sized>(pending: &mut Vec<Pin<Box<F>>>) -> Option<F::Output> {
     std::future::poll_fn(|cx| {
         for (index, future) in pending.iter_mut().enumerate() {
             if let Poll::Ready(value) = future.as_mut().poll(cx) {

@@ -5,6 +5,7 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -22,6 +23,16 @@ const SWITCHES: &[&str] = &[
 /// The trimmed value of a variable, unless it is unset or empty.
 pub fn text(name: &str) -> Option<String> {
     Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned()).filter(|text| !text.is_empty())
+}
+
+/// Returns the file that a variable names. If the variable names a directory, returns the file `default` in it.
+pub fn file(name: &str, default: &str) -> Option<PathBuf> {
+    let typed = text(name)?;
+    // Cargo runs a test in its package directory, but the user typed the path in the shell's directory. So try the path
+    // relative to `PWD` first.
+    let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
+    let path = of_shell.filter(|path| path.exists()).unwrap_or_else(|| typed.into());
+    Some(if path.is_dir() { path.join(default) } else { path })
 }
 
 /// Parses a variable. The error is a sentence that names the variable.

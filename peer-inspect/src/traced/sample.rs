@@ -9,10 +9,10 @@ use std::thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::STOPPED;
 
-use crate::os::Inspected;
 use crate::os::crash_notice::CrashNotice;
 use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::os::tracer;
+use crate::os::{Inspected, ThreadStatus, waiting_at};
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -22,6 +22,8 @@ const PAGE: u64 = 4 << 10;
 const GUARD: u64 = 16;
 /// How far below the stack pointer a function may write.
 const RED_ZONE: u64 = 128;
+/// The frame pointer of a thread that was not stopped. The kernel does not report that register for a blocked thread.
+pub(super) const UNKNOWN_FRAME: u64 = u64::MAX >> 1;
 
 /// The threads of a process at one moment.
 pub struct Sample {
@@ -77,6 +79,13 @@ impl Sample {
         Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: false })
     }
 
+    /// Builds a sample from the stack of a process that ran on this machine, and that may have ended.
+    pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
+        let (threads, maps, status) = (copy.threads.clone(), copy.maps.clone(), copy.status.clone());
+        let executable = (copy.executable.clone(), File::open(&copy.executable)?);
+        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
+    }
+
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // Read the memory through `/proc`, because some containers forbid the tracing system calls.
@@ -117,10 +126,20 @@ impl Sample {
         let (size, was_stopped) = (STACK.min(PROCESS / halt.threads.len().max(1)), halt.was_stopped);
         let copy = |(tid, at): &(u32, Registers)| ThreadSample { tid: Some(*tid), ..read_stack(&memory, *at, size) };
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
+        // A thread that waits for a disk does not stop, but its stack stands still.
+        let unstopped = tids.iter().filter(|tid| halt.threads.iter().all(|(stopped, _)| stopped != *tid));
+        let blocked = unstopped.filter(|tid| ThreadStatus::read(**tid).is_some_and(|it| it.is_uninterruptible()));
+        threads.extend(blocked.filter_map(|tid| read_blocked(&memory, *tid, size)));
         drop(halt);
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
         Ok(Self { threads, was_stopped, awake, ..sample })
     }
+}
+
+/// Copies the stack of a thread that is blocked in a system call.
+pub(super) fn read_blocked(memory: &File, tid: u32, size: usize) -> Option<ThreadSample> {
+    let [pc, sp, ..] = waiting_at(tid)?;
+    Some(ThreadSample { tid: Some(tid), ..read_stack(memory, Registers::at_crash([pc, sp, UNKNOWN_FRAME, 0]), size) })
 }
 
 /// Copies at most `size` bytes of a thread's stack from the memory of its process.

@@ -11,12 +11,14 @@ use peer_base::diag::own_code;
 
 use super::module::{self, code};
 use super::names::Lines;
-use super::sample::Sample;
+use super::sample::{Sample, UNKNOWN_FRAME};
 use super::thread::{Call, Thread};
 use crate::os::stack_copy::ThreadSample;
 
 /// The maximum number of frames that are symbolized per stack. An overflowed stack has many more.
 const FRAMES: usize = 200;
+/// How many words at the top of a stack are tried as its unknown frame pointer.
+const FRAME_GUESSES: u64 = 64;
 
 /// The functions in which tokio and this crate park idle threads.
 const PARKED: &[&str] = &["multi_thread::park::", "blocking::pool::Inner"];
@@ -66,7 +68,7 @@ fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllo
 /// return.
 pub(super) fn callers(sample: &Sample) -> Vec<(u64, u64)> {
     let Some(thread) = sample.threads.first() else { return Vec::new() };
-    let frames = addresses(thread, &unwinder(sample).0, &mut CacheNative::<_>::new());
+    let frames = addresses(thread, thread.registers.unwind[2], &unwinder(sample).0, &mut CacheNative::<_>::new());
     // A caller's frame address is the last byte of its call instruction, so add 1 to get the return address.
     frames.into_iter().skip(1).map(|(address, [sp, _])| (address + 1, sp)).collect()
 }
@@ -79,7 +81,11 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     };
     let mut symbols = HashMap::new();
     let mut thread = |thread: &ThreadSample| {
-        let addresses = addresses(thread, &unwinder, &mut cache);
+        let mut unwind = |frame_pointer| addresses(thread, frame_pointer, &unwinder, &mut cache);
+        let addresses = match thread.registers.unwind[2] {
+            UNKNOWN_FRAME => guess_frame_pointer(thread.start, unwind, |address| module(address).is_some()),
+            known => unwind(known),
+        };
         let calls = addresses.iter().filter_map(|&(address, registers)| {
             let (base, module) = module(address)?;
             let symbol =
@@ -116,6 +122,18 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     sample.threads.iter().map(&mut thread).collect()
 }
 
+/// Unwinds a stack whose frame pointer is unknown. The standard library's functions cannot be unwound without it. The
+/// right value points near the top of the stack, and is the first one that leads through code to the stack's bottom.
+fn guess_frame_pointer(
+    top: u64,
+    mut unwind: impl FnMut(u64) -> Vec<(u64, [u64; 2])>,
+    is_code: impl Fn(u64) -> bool,
+) -> Vec<(u64, [u64; 2])> {
+    let guesses = (0..FRAME_GUESSES).map(|word| unwind(top + word * 8));
+    let guesses = guesses.map(|frames| Vec::from_iter(frames.into_iter().take_while(|(address, _)| is_code(*address))));
+    guesses.min_by_key(|frames| std::cmp::Reverse(frames.last().map(|(_, [sp, _])| *sp))).unwrap_or_default()
+}
+
 /// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
 fn is_parked(calls: &[Call]) -> bool {
     let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
@@ -137,6 +155,7 @@ fn is_parked(calls: &[Call]) -> bool {
 /// pointer.
 fn addresses<D: std::ops::Deref<Target = [u8]>>(
     thread: &ThreadSample,
+    frame_pointer: u64,
     unwinder: &UnwinderNative<D, framehop::MayAllocateDuringUnwind>,
     cache: &mut CacheNative<framehop::MayAllocateDuringUnwind>,
 ) -> Vec<(u64, [u64; 2])> {
@@ -145,7 +164,7 @@ fn addresses<D: std::ops::Deref<Target = [u8]>>(
         let at = usize::try_from(address.checked_sub(thread.start).ok_or(())?).map_err(drop)?;
         thread.stack.get(at..at + 8).and_then(|word| word.try_into().ok()).map(u64::from_ne_bytes).ok_or(())
     };
-    let [first, second, third] = registers.unwind;
+    let ([first, second, _], third) = (registers.unwind, frame_pointer);
     #[cfg(target_arch = "x86_64")]
     let mut state = UnwindRegsNative::new(first, second, third);
     // With pointer authentication, the upper 16 bits of a return address are a signature.

@@ -36,6 +36,10 @@ pub(crate) enum Doubt {
     NoWrite(String),
     /// A power loss found no file in the directory of this node.
     NoFile(String),
+    /// No torn power loss of this node found an unsynced change.
+    NoTear(String),
+    /// The workload of an exploration recorded no acknowledgement.
+    NothingAcknowledged,
     /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
     NothingSynced,
     /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
@@ -100,6 +104,12 @@ impl fmt::Display for Doubt {
             Self::NoFile(node) => {
                 write!(f, "the power loss of `{node}` tested nothing, because the node had no file in its directory")
             }
+            Self::NoTear(node) => {
+                write!(f, "nothing was torn on the disk of `{node}`, because no torn power loss met an unsynced change")
+            }
+            Self::NothingAcknowledged => f.write_str(
+                "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",
+            ),
             Self::NothingSynced => f.write_str(
                 "the power losses affected no data file: no node had synced a file in its directory; make each node \
                  keep its data in its own directory",

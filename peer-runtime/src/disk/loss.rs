@@ -3,6 +3,9 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use super::crash::Account;
+use super::words::{RANGE_SYNC, count, pages};
+
 /// The unsynced changes that [`Peer::power_off`](crate::Peer::power_off) has undone. `Display` lists the affected files
 /// in the same way as a test report does.
 ///
@@ -22,6 +25,8 @@ pub struct PowerLoss {
     had_files: bool,
     /// Whether the node has ever synced anything in its directory.
     pub(crate) has_synced: bool,
+    /// The seed of a torn power loss, and what it has kept.
+    pub(super) tear: Option<(u64, Account)>,
 }
 
 /// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
@@ -40,6 +45,10 @@ pub struct FileLoss {
     pub(super) bytes: u64,
     pub(super) truncated: u64,
     pub(super) change: NameChange,
+    /// Whether the node has called `sync_file_range` on the file since its last sync.
+    pub(super) has_range_sync: bool,
+    /// The pages that a failed sync has dropped.
+    pub(super) dropped_pages: Vec<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,7 +63,7 @@ pub(super) enum NameChange {
 impl PowerLoss {
     pub(super) fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
         files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
-        Self { files, exempt: Vec::new(), had_files, has_synced: false }
+        Self { files, exempt: Vec::new(), had_files, has_synced: false, tear: None }
     }
 
     /// Returns the total number of bytes lost in all files.
@@ -80,8 +89,20 @@ impl PowerLoss {
         self.had_files
     }
 
+    /// Returns the seed if the power loss was [torn](crate::Disk::tear).
+    pub fn seed(&self) -> Option<u64> {
+        Some(self.tear.as_ref()?.0)
+    }
+
+    /// Whether the power loss was torn, and had an unsynced change to keep or lose.
+    pub(super) fn has_torn(&self) -> bool {
+        self.tear.as_ref().is_some_and(|(_, account)| !account.is_empty())
+    }
+
     pub(super) fn summary(&self) -> String {
-        match self.files.len() as u64 {
+        let torn = self.seed().map(|seed| format!("torn with seed {seed}, ")).unwrap_or_default();
+        torn + &match self.files.len() as u64 {
+            0 if self.has_torn() => "all unsynced changes were kept".to_owned(),
             0 if !self.had_files => "the node has no file in its directory".to_owned(),
             0 if !self.exempt.is_empty() => {
                 format!("nothing lost, {} not tested", count(self.exempt.len() as u64, "file"))
@@ -108,7 +129,13 @@ impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "power loss: {}", self.summary())?;
         self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))?;
-        self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))
+        self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))?;
+        match &self.tear {
+            Some((_, account)) if self.has_torn() => {
+                write!(f, "\nthe unsynced changes, in pages of 4096 bytes:{account}")
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -122,10 +149,13 @@ impl fmt::Display for FileLoss {
             NameChange::Renamed(to) => Some(format!("is {to:?} again (the rename was not synced)")),
             NameChange::Restored => Some("is back (its removal was not synced)".to_owned()),
         };
-        write!(f, "{:?} {}", self.path, Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and "))
+        write!(f, "{:?} {}", self.path, Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and "))?;
+        if !self.dropped_pages.is_empty() {
+            write!(f, "; a failed sync had dropped {}", pages(&self.dropped_pages))?;
+        }
+        if self.has_range_sync && self.bytes > 0 {
+            write!(f, "; {RANGE_SYNC}")?;
+        }
+        Ok(())
     }
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

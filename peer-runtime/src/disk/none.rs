@@ -3,12 +3,14 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use peer_base::diag::node_id::NodeId;
 use peer_node::diag::error::Error;
 
-use super::loss::PowerLoss;
 use super::sync_fault::SyncFault;
+#[cfg(feature = "faults")]
+use super::{crash::Recording, loss::PowerLoss};
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
 use crate::process::client::{SpawnRequest, Spawned};
@@ -33,9 +35,34 @@ impl Device {
 
     pub(crate) async fn after_end(&self) {}
 
+    pub(crate) fn stall_flag(&self) -> Arc<AtomicBool> {
+        match *self {}
+    }
+}
+
+#[cfg(feature = "faults")]
+impl Device {
     pub(crate) fn cut_power(&self) {}
 
-    pub(crate) async fn lose_power(&self) -> io::Result<PowerLoss> {
+    pub(crate) fn cancel_recording(&self) {}
+
+    pub(crate) async fn record(&self, _log: std::fs::File) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn finish_recording(&self) -> io::Result<Recording> {
+        match *self {}
+    }
+
+    pub(crate) async fn tear(&self, _seed: u64) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub(crate) async fn step(&self) -> Option<PathBuf> {
+        match *self {}
+    }
+
+    pub(crate) async fn lose_power(&self, _tear: Option<u64>) -> io::Result<PowerLoss> {
         match *self {}
     }
 

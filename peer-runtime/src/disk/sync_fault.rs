@@ -7,4 +7,6 @@ pub(crate) enum SyncFault {
     Hold,
     Delay(Duration),
     Fail,
+    /// Fails, and marks the unsynced pages as clean.
+    DropPages,
 }

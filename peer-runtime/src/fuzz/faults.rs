@@ -1,9 +1,10 @@
-//! Fuzzes the decoders of saved histories and schedules.
+//! Fuzzes the decoders of saved histories, schedules and crash states.
 
 use std::time::Duration;
 
 use peer_history::file;
 
+use crate::exploration::saved::SavedState;
 use crate::history::{Checker, History, KeyValue, Registers, Set};
 use crate::nemesis::file::parse;
 
@@ -28,6 +29,14 @@ pub fn schedules(input: &[u8]) -> bool {
         Err(why) => assert!(why.starts_with("line "), "{why}"),
     }
     read.is_ok()
+}
+
+/// Checks that a crash state that loads is unchanged by saving and loading it again.
+pub fn crash_states(input: &[u8]) -> bool {
+    let Ok(state) = SavedState::decode(input) else { return false };
+    let saved = state.encode().expect("a saved state");
+    assert!(SavedState::decode(&saved).and_then(|again| again.encode()) == Ok(saved));
+    true
 }
 
 /// Returns one saved history for each checker.

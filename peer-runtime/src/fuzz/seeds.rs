@@ -27,6 +27,8 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         #[cfg(feature = "faults")]
         "histories" => super::faults::saved_histories(),
         #[cfg(feature = "faults")]
+        "crash_states" => vec![crate::exploration::saved::pinned()],
+        #[cfg(feature = "faults")]
         "schedules" => vec![crate::nemesis::file::PINNED.into()],
         #[cfg(feature = "faults")]
         "packets" => super::packets::seeds(),

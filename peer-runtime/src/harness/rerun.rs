@@ -9,7 +9,8 @@ use super::runner;
 use crate::util::cargo::{self, Build};
 
 /// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
-const VARIABLES: [&str; 4] = ["PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];
+const VARIABLES: [&str; 5] =
+    ["PEER_CRASH_STATE", "PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];
 
 /// Whether a test has `#[ignore]`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,6 +61,12 @@ pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
         // because its executable is outside cargo's profile directories.
         None => (!runner::is_nextest() && cargo::profile_dir(&own).is_some()).then(|| directly(test, ignored)),
     }
+}
+
+/// Returns the result of [`command`], or else the command that runs this executable directly.
+#[cfg(feature = "faults")]
+pub(crate) fn somehow(test: &str, ignored: Ignored) -> String {
+    command(test, ignored).unwrap_or_else(|| directly(test, ignored))
 }
 
 /// The command that runs this executable directly, without cargo or nextest.

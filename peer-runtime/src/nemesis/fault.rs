@@ -30,6 +30,7 @@ const MOST: usize = 100_000;
 #[must_use]
 pub struct Fault {
     action: Action,
+    is_torn: bool,
     aim: Aim,
     lasting: Option<Range<Duration>>,
 }
@@ -43,7 +44,7 @@ enum Aim {
 
 impl Fault {
     fn new(action: Action) -> Self {
-        Self { action, aim: Aim::Any(1), lasting: None }
+        Self { action, is_torn: false, aim: Aim::Any(1), lasting: None }
     }
 
     /// Kills the nodes, and restarts them when the fault ends.
@@ -89,6 +90,13 @@ impl Fault {
     /// Drops a fraction of the packets from and to the target nodes. `share` is between 0 and 1.
     pub fn loss(share: f64) -> Self {
         Self::new(Action::Loss(share))
+    }
+
+    /// Makes a [`power_off`](Self::power_off) keep a part of the unsynced changes, as [`Disk::tear`](crate::Disk::tear)
+    /// does. The schedule has a seed for each such power loss. The power fails during the node's next sync, if one
+    /// begins within 250 ms. For any other fault, [`run`](super::Nemesis::run) fails.
+    pub fn torn(self) -> Self {
+        Self { is_torn: true, ..self }
     }
 
     /// Targets the node that has this [`role`](super::Nemesis::role) when the fault begins.
@@ -170,7 +178,12 @@ impl Menu {
             Aim::Half => dice.ranks((self.nodes / 2).max(1), self.nodes)?,
         };
         let (wait, lasting) = (dice.time(&self.gaps)?, dice.time(fault.lasting.as_ref().unwrap_or(&self.lasting))?);
-        Ok(Step { wait, action: fault.action, target, lasting })
+        let action = match fault.action {
+            action if !fault.is_torn => action,
+            Action::PowerOff => Action::TornPowerOff(dice.0.next_u64() >> 32),
+            _ => return Err("only `Fault::power_off()` can be `torn()`".to_owned()),
+        };
+        Ok(Step { wait, action, target, lasting })
     }
 }
 

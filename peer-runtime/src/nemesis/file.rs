@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use peer_base::util::truncate;
 
-use super::schedule::{Action, LONGEST, MAGIC, Schedule, Step, Target, VERSION, is_role};
+use super::schedule::{Action, LONGEST, MAGIC, Schedule, Step, Target, VERSIONS, is_role};
 
 /// The maximum number of bytes of a line that an error message quotes.
 const QUOTED: usize = 80;
@@ -39,9 +39,9 @@ impl Parser {
         match words {
             _ if self.has_ended => return Err("only comments may follow `end`".to_owned()),
             _ if !self.has_begun => match words.join(" ").strip_prefix(MAGIC).map(str::trim) {
-                Some(VERSION) => self.has_begun = true,
-                Some(_) => return Err(format!("this release of `peer` reads only version {VERSION}")),
-                None => return Err(format!("a schedule must begin with `{MAGIC} {VERSION}`")),
+                Some(version) if VERSIONS.contains(&version) => self.has_begun = true,
+                Some(_) => return Err(format!("this release of `peer` reads only version {}", VERSIONS.join(" or "))),
+                None => return Err(format!("a schedule must begin with `{MAGIC} {}`", VERSIONS[0])),
             },
             ["end"] => self.has_ended = true,
             ["wait", words @ ..] => self.schedule.rest = limited(self.schedule.rest + time(&words.join(" "))?)?,
@@ -63,6 +63,7 @@ fn step(words: &[&str], wait: Duration) -> Result<Step, String> {
         "kill" => Action::Kill,
         "pause" => Action::Pause,
         "power_off" => Action::PowerOff,
+        "torn_power_off" => Action::TornPowerOff(take_seed(&mut rest)?),
         "isolate" => Action::Isolate,
         "partition" => Action::Partition,
         "mute" => Action::Mute,
@@ -70,7 +71,8 @@ fn step(words: &[&str], wait: Duration) -> Result<Step, String> {
         "delay" => Action::Delay(take_time(&mut rest)?),
         "loss" => Action::Loss(take_share(&mut rest)?),
         _ => {
-            let all = "wait, kill, pause, power_off, delay_syncs TIME, isolate, partition, mute, delay TIME, loss SHARE or end";
+            let all = "wait, kill, pause, power_off, torn_power_off SEED, delay_syncs TIME, isolate, partition, mute, \
+                delay TIME, loss SHARE or end";
             return Err(format!("a line must begin with {all}"));
         }
     };
@@ -99,6 +101,11 @@ fn take_share(words: &mut &[&str]) -> Result<f64, String> {
     let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
     *words = rest;
     share(&text.concat())
+}
+
+fn take_seed(words: &mut &[&str]) -> Result<u64, String> {
+    let text = words.split_off_first().copied().unwrap_or_default();
+    text.parse().map_err(|_| broken("a seed must come before the target, and is a whole number such as `7`", text))
 }
 
 /// Builds the error message for a `text` that violates `rule`.
@@ -175,6 +182,14 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_a_torn_power_loss_needs_version_2() {
+        let pinned = "peer schedule 2\nwait 0ns\ntorn_power_off 7 0,2 for 1s\nwait 0ns\nend\n";
+        assert_eq!(read(pinned).as_deref(), Ok(pinned));
+        assert_eq!(read_line("Torn-Power-Off 7 2, 0 for 1 s").as_deref(), Ok(pinned));
+        assert_eq!(read(&PINNED.replace("schedule 1", "schedule 2")).as_deref(), Ok(PINNED));
+    }
+
     fn read_line(line: &str) -> Result<String, String> {
         read(&format!("peer schedule 1\n{line}\nend"))
     }
@@ -205,6 +220,7 @@ mod tests {
             ("delay 50 1 for 2s", "a time", "not `50`"),
             ("delay 50 mss 1 for 2s", "a time", "not `50`"),
             ("delay 50 ms 1x for 2s", "the target", "not `1x`"),
+            ("torn_power_off all for 2s", "a seed", "not `all`"),
             ("delay for 2s", "a time", "it is missing"),
             ("kill 0 for 2 sek", "a time", "not `2 sek`"),
         ] {
@@ -216,7 +232,7 @@ mod tests {
     #[test]
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
-            ("schedule 1", "schedule 2", "line 1, `peer schedule 2`: this release"),
+            ("schedule 1", "schedule 3", "line 1, `peer schedule 3`: this release"),
             ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),

@@ -42,8 +42,12 @@ impl Cluster {
             Target::Role(_) => 1,
         };
         Err(match action {
-            Action::PowerOff | Action::DelaySyncs(_) if !self.has_disks() => "add `disks` to `#[peer_test]`",
-            Action::Kill | Action::Pause | Action::PowerOff | Action::DelaySyncs(_) => return Ok(()),
+            Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) if !self.has_disks() => {
+                "add `disks` to `#[peer_test]`"
+            }
+            Action::Kill | Action::Pause | Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => {
+                return Ok(());
+            }
             _ if self.net.is_none() => "add `network` to `#[peer_test]`",
             _ if size == 1 => "a network fault needs two nodes",
             Action::Isolate | Action::Partition | Action::Mute if hit == size => "this fault cannot hit all nodes",
@@ -51,6 +55,10 @@ impl Cluster {
             _ => return Ok(()),
         }
         .to_owned())
+    }
+
+    fn rank(&self, node: &Peer) -> u64 {
+        self.nodes.iter().take_while(|other| !other.is(node)).count() as u64
     }
 
     pub(super) fn has_disks(&self) -> bool {
@@ -78,7 +86,9 @@ impl Cluster {
             Action::Mute => net.cut(hit, &others).one_way().await?,
             Action::Delay(delay) => net.link(hit, &self.nodes).delay(delay).await?,
             Action::Loss(share) => net.link(hit, &self.nodes).loss(share).await?,
-            Action::Kill | Action::Pause | Action::PowerOff | Action::DelaySyncs(_) => return Ok(None),
+            Action::Kill | Action::Pause | Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => {
+                return Ok(None);
+            }
         }))
     }
 
@@ -105,7 +115,8 @@ impl Cluster {
         if matches!(action, Action::Kill | Action::Pause) {
             self.scope.add_band(&band);
         }
-        let (struck, begun) = at_once(hit, |node| begin(*action, node, Arc::clone(&self.losses))).await;
+        let (struck, begun) =
+            at_once(hit, |node| begin(*action, self.rank(&node), node, Arc::clone(&self.losses))).await;
         if begun.is_ok() {
             lasting.await;
         }
@@ -115,7 +126,7 @@ impl Cluster {
     }
 }
 
-async fn begin(action: Action, node: Peer, losses: Arc<Mutex<Option<Losses>>>) -> Result<(), Error> {
+async fn begin(action: Action, rank: u64, node: Peer, losses: Arc<Mutex<Option<Losses>>>) -> Result<(), Error> {
     let record = |loss: PowerLoss| {
         let mut losses = losses.lock();
         let losses = losses.get_or_insert_default();
@@ -125,6 +136,7 @@ async fn begin(action: Action, node: Peer, losses: Arc<Mutex<Option<Losses>>>) -
     match action {
         Action::Pause => node.pause().await,
         Action::PowerOff => node.power_off().await.map(record),
+        Action::TornPowerOff(seed) => node.disk().power_off(Some(seed.wrapping_add(rank))).await.map(record),
         Action::DelaySyncs(delay) => node.disk().delay_syncs(delay).await,
         _ => node.kill().await,
     }

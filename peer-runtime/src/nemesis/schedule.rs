@@ -5,7 +5,9 @@ use std::time::Duration;
 
 /// The start of the first line of a schedule file. The format version follows it.
 pub(super) const MAGIC: &str = "peer schedule";
-pub(super) const VERSION: &str = "1";
+/// The versions of the format. Version 2 adds `torn_power_off`. A schedule is written in the first version that can
+/// express it.
+pub(super) const VERSIONS: [&str; 2] = ["1", "2"];
 /// The maximum value of any duration in a schedule.
 pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -30,6 +32,8 @@ pub(super) enum Action {
     Kill,
     Pause,
     PowerOff,
+    /// Each node tears its writes with this seed plus its rank.
+    TornPowerOff(u64),
     DelaySyncs(Duration),
     Isolate,
     Partition,
@@ -49,11 +53,19 @@ pub(super) enum Target {
 impl Step {
     /// Describes the configured fault from which this step was generated, without its concrete ranks and timing.
     pub(super) fn fault(&self) -> String {
+        let action = self.action.configured();
         match &self.target {
-            Target::Ranks(ranks) if ranks.len() == 1 => self.action.to_string(),
-            Target::Ranks(ranks) => format!("{} of {} nodes", self.action, ranks.len()),
-            target => format!("{} {target}", self.action),
+            Target::Ranks(ranks) if ranks.len() == 1 => action,
+            Target::Ranks(ranks) => format!("{action} of {} nodes", ranks.len()),
+            target => format!("{action} {target}"),
         }
+    }
+}
+
+impl Action {
+    /// Describes the action without the seed that a schedule has drawn for it.
+    pub(super) fn configured(self) -> String {
+        if matches!(self, Self::TornPowerOff(_)) { "torn_power_off".to_owned() } else { self.to_string() }
     }
 }
 
@@ -66,7 +78,8 @@ pub(super) fn is_role(name: &str) -> bool {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{MAGIC} {VERSION}")?;
+        let is_torn = self.steps.iter().any(|step| matches!(step.action, Action::TornPowerOff(_)));
+        writeln!(f, "{MAGIC} {}", VERSIONS[usize::from(is_torn)])?;
         for step in &self.steps {
             writeln!(f, "wait {:?}\n{step}", step.wait)?;
         }
@@ -86,6 +99,7 @@ impl fmt::Display for Action {
             Self::Kill => f.write_str("kill"),
             Self::Pause => f.write_str("pause"),
             Self::PowerOff => f.write_str("power_off"),
+            Self::TornPowerOff(seed) => write!(f, "torn_power_off {seed}"),
             Self::DelaySyncs(time) => write!(f, "delay_syncs {time:?}"),
             Self::Isolate => f.write_str("isolate"),
             Self::Partition => f.write_str("partition"),

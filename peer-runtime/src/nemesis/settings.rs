@@ -28,14 +28,7 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
-    let Some(typed) = setting::text("PEER_NEMESIS") else { return Ok(None) };
-    // Cargo runs a test in its package directory, but the user typed the path in the shell's directory. So try the path
-    // relative to `PWD` first.
-    let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
-    let mut path = of_shell.filter(|path| path.exists()).unwrap_or_else(|| typed.into());
-    if path.is_dir() {
-        path.push(SCHEDULE_FILE);
-    }
+    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else { return Ok(None) };
     let text =
         read(&path).map_err(|error| format!("cannot read `{}`, which PEER_NEMESIS names: {error}", path.display()))?;
     Ok(Some((path, text)))

@@ -230,6 +230,7 @@ pub(super) async fn begin(
         process: Arc::clone(&spawned.process),
         console: Console::new(Arc::clone(&id.name), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
         pause: Default::default(),
+        is_sync_stalled: disk.as_ref().map(|disk| disk.stall_flag()),
         history: Default::default(),
         crash_site: Default::default(),
         erlang,

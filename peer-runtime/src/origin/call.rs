@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use crate::util::cargo;
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
 const PAUSED: &str = "the node is paused; call `resume()`";
+const STALLED: &str = "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
 
 /// A `'static` future for a remote call. The call is sent when the future is first polled.
 ///
@@ -174,11 +176,12 @@ impl UntypedCall {
             }
             CallAnswer::TimedOut => {
                 let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.identity.node());
-                let is_paused = self.peer.pause.is_paused();
-                let error = if is_paused { error } else { error.timeout_hint(STILL_RUNNING) };
+                let is_stalled = self.peer.is_sync_stalled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
+                let fault = self.peer.pause.is_paused().then_some(PAUSED).or(is_stalled.then_some(STALLED));
+                let error = if fault.is_some() { error } else { error.timeout_hint(STILL_RUNNING) };
                 let network =
                     address::loopback_hint(&self.peer).map(|it| format!("if it waits for another node: {it}"));
-                let hints: Vec<String> = is_paused.then(|| PAUSED.to_owned()).into_iter().chain(network).collect();
+                let hints: Vec<String> = fault.map(str::to_owned).into_iter().chain(network).collect();
                 let error = if hints.is_empty() { error } else { error.hint(hints.join("\n")) };
                 error.output(self.peer.console.last_lines())
             }

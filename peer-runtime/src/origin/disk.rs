@@ -16,12 +16,15 @@ use crate::disk::{Device, PowerLoss, SyncFault};
 const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.
 const HELD: Duration = Duration::from_secs(30);
+/// How long a torn power loss of the nemesis waits for a sync to begin.
+const NEXT_SYNC: Duration = Duration::from_millis(250);
 
 /// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the disk hold, delay or
-/// fail syncs, or make it appear full. Needs the feature `faults`. OTP has no such type.
+/// fail syncs, tear writes, or appear full. Needs the feature `faults`. OTP has no such type.
 ///
 /// A sync is a system call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect
-/// writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one.
+/// writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one. A sync
+/// saves only what was written before it began, however long it is held or delayed.
 ///
 /// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
@@ -57,8 +60,33 @@ impl Disk {
     /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that fault ends during the
     /// wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
-        let held = io_thread::within(Deadline::of_user(HELD), self.device("held")?.held()).await;
-        let error = |kind, what| self.0.current().error(kind, "held", what);
+        self.wait_for_held("held", self.device("held")?.held()).await
+    }
+
+    /// Completes the oldest held sync, and keeps holding all others. If no sync is held yet, waits for one. Returns the
+    /// path of the synced file, as [`held`](Self::held) does, and fails in the same cases.
+    ///
+    /// ```no_run
+    /// # async fn example(node: peer::Peer) -> peer::Result {
+    /// // Cuts the power during the third sync.
+    /// node.disk().hold_syncs().await?;
+    /// node.disk().step().await?;
+    /// node.disk().step().await?;
+    /// node.disk().held().await?;
+    /// node.power_off().await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn step(&self) -> Result<PathBuf, Error> {
+        self.wait_for_held("step", self.device("step")?.step()).await
+    }
+
+    async fn wait_for_held(
+        &self,
+        operation: &str,
+        held: impl Future<Output = Option<PathBuf>>,
+    ) -> Result<PathBuf, Error> {
+        let held = io_thread::within(Deadline::of_user(HELD), held).await;
+        let error = |kind, what| self.0.current().error(kind, operation, what);
         held.ok_or_else(|| error(ErrorKind::Timeout, format!("no sync began within {}", timeouts::display(HELD))))?
             .ok_or_else(|| {
                 error(ErrorKind::Io, "`hold_syncs` was not called, or the disk no longer holds back syncs".to_owned())
@@ -75,6 +103,28 @@ impl Disk {
     /// across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
         self.inject("fail_syncs", SyncFault::Fail).await
+    }
+
+    /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count as clean, although
+    /// they were not saved. The node still reads them, but a later sync saves only those that it has written again.
+    ///
+    /// Syncs fail until [`heal`](Self::heal). The pages stay dropped until the next power loss, even across a restart.
+    pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
+        self.inject("fail_syncs_and_drop_pages", SyncFault::DropPages).await
+    }
+
+    /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until [`heal`](Self::heal). The
+    /// seed chooses the pages and the length of each file, and whether the unsynced names survive. The same seed and
+    /// the same unsynced changes give the same result. Synced data that the node has not overwritten always survives.
+    ///
+    /// ```no_run
+    /// # async fn example(node: peer::Peer) -> peer::Result {
+    /// node.disk().tear(7).await?;
+    /// println!("{}", node.power_off().await?); // lists what was kept and lost
+    /// # Ok(()) }
+    /// ```
+    pub async fn tear(&self, seed: u64) -> Result<(), Error> {
+        self.device("tear")?.tear(seed).await.map_err(self.failed("tear"))
     }
 
     /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`. Overwrites succeed,
@@ -102,13 +152,15 @@ impl Disk {
         self.device("sync")?.sync().await.map_err(self.failed("sync"))
     }
 
-    pub(super) async fn power_off(self) -> Result<PowerLoss, Error> {
+    /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync, because a node
+    /// that syncs each write has unsynced changes at hardly any other time.
+    pub(crate) async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
-        let loss = io_thread::run(async move { self.kill_and_restore().await }).await;
+        let loss = io_thread::run(async move { self.kill_and_restore(tear).await }).await;
         loss.ok_or_else(|| Error::new(ErrorKind::Io, POWER_OFF, "the I/O thread has finished"))?
     }
 
-    async fn kill_and_restore(&self) -> Result<PowerLoss, Error> {
+    async fn kill_and_restore(&self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         let (device, handle) = (self.device(POWER_OFF)?, &self.0.handle);
         let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
         let _exclusive = Restarting::new(handle)
@@ -118,6 +170,9 @@ impl Disk {
         handle.adopt().map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();
         device.cut_power();
+        if tear.is_some() {
+            io_thread::within(Deadline::after(NEXT_SYNC), device.held()).await;
+        }
         current.kill(POWER_OFF).await;
         let leaked = io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
         if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
@@ -125,7 +180,7 @@ impl Disk {
         }
         let _name = Reservation::take(&handle.launch_spec().reserved_name())
             .map_err(|_| refusal(ErrorKind::NameInUse, "another peer has taken this node's name and directory"))?;
-        let loss = device.lose_power().await.map_err(self.failed(POWER_OFF))?;
+        let loss = device.lose_power(tear).await.map_err(self.failed(POWER_OFF))?;
         current.console.note(&loss.to_string());
         Ok(loss)
     }
@@ -134,7 +189,7 @@ impl Disk {
         self.device(operation)?.inject(fault).await.map_err(self.failed(operation))
     }
 
-    fn device(&self, operation: &str) -> Result<&Device, Error> {
+    pub(crate) fn device(&self, operation: &str) -> Result<&Device, Error> {
         self.0.handle.launch_spec().disk.as_ref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
                 .on(self.0.node())

@@ -1,6 +1,7 @@
 //! One process of a peer. A restart replaces it.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use peer_base::diag::reason::Reason;
 use peer_node::diag::error::{Error, ErrorKind};
@@ -29,6 +30,8 @@ pub(crate) struct Incarnation {
     pub(crate) process: Arc<Process>,
     pub(super) console: Console,
     pub(super) pause: Pause,
+    /// If the peer has a disk: whether a fault is holding or delaying one of its syncs.
+    pub(super) is_sync_stalled: Option<Arc<AtomicBool>>,
     pub(super) history: History,
     pub(super) crash_site: CrashSite,
     pub(super) erlang: ErlangPeer,
@@ -57,7 +60,7 @@ impl Incarnation {
 
     /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
     /// if the process exited for another reason first.
-    pub(super) async fn kill(&self, operation: &str) -> bool {
+    pub(crate) async fn kill(&self, operation: &str) -> bool {
         let was_running = !self.process.has_ended();
         if was_running {
             self.console.fault(&format!("killed by `{operation}`"));

@@ -125,7 +125,7 @@ impl Peer {
     /// ```
     #[cfg(feature = "faults")]
     pub fn power_off(&self) -> impl Future<Output = Result<crate::disk::PowerLoss, Error>> + Send + use<> {
-        self.disk().power_off()
+        self.disk().power_off(None)
     }
 
     /// Returns the disk of the peer, which can hold, delay or fail syncs. Needs the feature `faults`. OTP has no such

@@ -66,6 +66,14 @@ pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
     (directory.as_os_str().len() > DIRECTORY).then(link).flatten().unwrap_or(directory)
 }
 
+/// Removes the links that [`shortened`] has made beside `directory`, and that lead into it.
+#[cfg(feature = "faults")]
+pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
+    let Some((scope, name)) = directory.parent().zip(directory.file_name()) else { return Ok(()) };
+    let siblings = fs::read_dir(scope)?.flatten().map(|entry| entry.path());
+    siblings.filter(|link| fs::read_link(link).is_ok_and(|to| to.starts_with(name))).try_for_each(fs::remove_file)
+}
+
 /// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in a file name.
 pub(super) fn of_peer(name: &str) -> String {
     match name {

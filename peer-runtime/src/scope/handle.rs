@@ -27,9 +27,13 @@ use crate::resources::Resources;
 
 #[cfg(feature = "test")]
 mod ending;
+#[cfg(feature = "faults")]
+mod explorations;
 #[cfg(feature = "test")]
 mod records;
 
+#[cfg(feature = "faults")]
+pub(crate) use explorations::Replayable;
 #[cfg(feature = "test")]
 pub(crate) use records::Attachment;
 
@@ -77,6 +81,8 @@ pub(super) struct ScopeState {
     network: ScopeNetwork,
     #[cfg(feature = "test")]
     records: records::Records,
+    #[cfg(feature = "faults")]
+    explorations: explorations::Explorations,
     pub(super) resources: Arc<Resources>,
 }
 
@@ -124,6 +130,8 @@ impl Scope {
             lane: Lane::default(),
             #[cfg(feature = "test")]
             records: records::Records::new(),
+            #[cfg(feature = "faults")]
+            explorations: Default::default(),
             resources: Arc::new(resources),
         }))
     }
@@ -146,7 +154,7 @@ impl Scope {
         self.0.listener.is_some()
     }
 
-    pub(super) fn start(&self, options: StartOptions, linked: bool) -> Start {
+    pub(crate) fn start(&self, options: StartOptions, linked: bool) -> Start {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }

@@ -25,8 +25,9 @@ const RUN_LIMIT: Duration = Duration::from_secs(60 * 60);
 const SCALED_RUN_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The variables that make tests longer.
-const SCALES: [&str; 9] = [
+const SCALES: [&str; 10] = [
     "DISK_ROUNDS",
+    "DISK_STATES",
     "HOSTS_FILES",
     "HOSTS_ROUNDS",
     "LIMITS_FULL",

@@ -42,7 +42,7 @@ pub struct ProcessCopy {
 }
 
 /// The registers and the stack memory of one thread at one moment.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct ThreadSample {
     /// The thread id, if a tracer took this sample.
     #[serde(skip)]

@@ -3,54 +3,38 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use peer_inspect::BlockedStack;
 use rustix::io::Errno;
 use tokio::sync::oneshot;
 
+use super::capture;
 use super::faults::{Faults, Remark};
 use super::image::Image;
+use super::journal::Ticket;
+use super::queue::{Call, PendingSync, Queue};
+use super::recorder::{LATENCY, Recorder};
 use super::restore::restore;
+use crate::disk::crash::{Recording, SyncCall};
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::disk::{self, Effect, Inode};
-use crate::os::seccomp::{Answer, Listener, Notification};
+use crate::os::seccomp::Answer;
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
-
-/// A suspended system call.
-#[derive(Clone)]
-pub(super) struct Call {
-    pub(super) listener: Arc<Listener>,
-    pub(super) notification: Notification,
-}
-
-impl Call {
-    pub(super) fn answer(&self, answer: Answer) {
-        self.listener.answer(&self.notification, answer);
-    }
-
-    fn is_waiting(&self) -> bool {
-        self.listener.is_waiting(&self.notification)
-    }
-}
-
-/// A suspended system call that syncs something on this disk.
-struct PendingSync {
-    call: Call,
-    effects: Vec<Effect>,
-    path: PathBuf,
-    since: Instant,
-}
 
 pub(super) struct Controller {
     pub(super) image: Image,
     pub(super) faults: Faults,
-    pending: VecDeque<PendingSync>,
+    pending: Queue,
+    pub(super) recorder: Option<Recorder>,
     /// The callers that wait until `SyncFault::Hold` blocks a sync. Each receives the path of that sync.
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
+    /// The callers that each wait to complete one held sync.
+    pub(super) steps: VecDeque<oneshot::Sender<PathBuf>>,
     /// The first error after which the image may be missing synced data. Once this is set, the peer keeps running, but
     /// any request for a power loss fails.
     problem: Option<io::Error>,
@@ -65,7 +49,9 @@ impl Controller {
         Self {
             image,
             faults,
-            pending: VecDeque::new(),
+            pending: Queue::default(),
+            recorder: None,
+            steps: VecDeque::new(),
             watchers: Vec::new(),
             problem: None,
             synced_outside: None,
@@ -75,7 +61,10 @@ impl Controller {
 
     pub(super) fn run(mut self, jobs: &Receiver<Job>) {
         loop {
-            match jobs.recv_timeout(self.advance()) {
+            let idle = self.advance();
+            let is_stalled = self.pending.oldest().is_some() && self.faults.sync().is_some();
+            self.faults.switches.is_stalled.store(is_stalled, Ordering::Relaxed);
+            match jobs.recv_timeout(idle) {
                 Ok(job) => job(&mut self),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -87,34 +76,78 @@ impl Controller {
     /// sync is due.
     fn advance(&mut self) -> Duration {
         let fault = self.faults.sync();
-        if !self.pending.is_empty() {
+        if self.pending.oldest().is_some() {
             self.has_synced = true;
             self.faults.met_sync();
         }
-        if fault == Some(SyncFault::Hold) {
-            if let Some(sync) = self.pending.front() {
-                // Sending fails if a watcher has stopped waiting, which is harmless.
-                self.watchers.drain(..).for_each(|watcher| drop(watcher.send(sync.path.clone())));
-            }
-            return Duration::MAX;
+        if fault != Some(SyncFault::Hold) {
+            self.watchers.clear();
+            self.steps.clear();
         }
-        self.watchers.clear();
-        while let Some(sync) = self.pending.pop_front() {
-            let waited = sync.since.elapsed();
-            match fault {
-                Some(SyncFault::Delay(delay)) if waited < delay => {
-                    self.pending.push_front(sync);
-                    return delay - waited;
-                }
-                Some(SyncFault::Fail) => sync.call.answer(Answer::Error(Errno::IO)),
-                // The image records this sync, so skip the slow sync of the real disk.
-                _ if self.problem.is_none() && disk::is_plain_sync(&sync.call.notification) => {
-                    self.complete(&sync.call, &sync.effects, Answer::Value(0));
-                }
-                _ => self.complete(&sync.call, &sync.effects, Answer::Continue),
-            }
+        match fault {
+            Some(SyncFault::Hold) => self.serve_hold(),
+            Some(SyncFault::Fail) => self.fail_syncs(false),
+            Some(SyncFault::DropPages) => self.fail_syncs(true),
+            Some(SyncFault::Delay(delay)) => return self.complete_after(delay),
+            None => return self.complete_after(if self.recorder.is_some() { LATENCY } else { Duration::ZERO }),
         }
         Duration::MAX
+    }
+
+    /// Serves the callers that wait for a held sync. Sending fails if a caller has stopped waiting, which is harmless.
+    fn serve_hold(&mut self) {
+        self.steps.retain(|step| !step.is_closed() && !self.faults.switches.is_off.load(Ordering::Acquire));
+        while let Some(path) = self.pending.oldest().map(|sync| sync.path.clone()) {
+            self.watchers.drain(..).for_each(|watcher| drop(watcher.send(path.clone())));
+            let Some(step) = self.steps.pop_front() else { return };
+            if self.complete_oldest() { drop(step.send(path)) } else { self.steps.push_front(step) }
+        }
+    }
+
+    /// Completes the syncs that have waited for `delay`. Returns the time until the next one has.
+    fn complete_after(&mut self, delay: Duration) -> Duration {
+        while let Some(left) = self.pending.oldest().map(|sync| delay.saturating_sub(sync.since.elapsed())) {
+            if !left.is_zero() {
+                return left;
+            }
+            self.complete_oldest();
+        }
+        Duration::MAX
+    }
+
+    /// Returns whether the caller of the sync was still waiting.
+    fn complete_oldest(&mut self) -> bool {
+        let Some(sync) = self.pending.pop() else { return false };
+        self.record(&sync);
+        self.image.journal.complete(sync.ticket);
+        self.apply_all(&sync.call, &sync.effects);
+        // The image records this sync, so skip the slow sync of the real disk.
+        let is_done = self.problem.is_none() && disk::is_plain_sync(&sync.call.notification);
+        self.pending.answer(&sync.call, if is_done { Answer::Value(0) } else { Answer::Continue })
+    }
+
+    fn fail_syncs(&mut self, drops_pages: bool) {
+        let syncs = Vec::from_iter(std::iter::from_fn(|| self.pending.pop()));
+        syncs.iter().for_each(|sync| self.record(sync));
+        if let Err(error) = self.image.abort(drops_pages) {
+            self.fail(error);
+        }
+        for sync in syncs {
+            self.pending.answer(&sync.call, Answer::Error(Errno::IO));
+        }
+    }
+
+    fn record(&mut self, PendingSync { call, path, .. }: &PendingSync) {
+        let describe = || SyncCall {
+            name: disk::sync_name(&call.notification),
+            path: path.clone(),
+            stack: BlockedStack::take(call.notification.tid),
+        };
+        if let Some(recorder) = self.recorder.as_mut().filter(|_| self.problem.is_none() && call.is_waiting())
+            && let Err(error) = recorder.before_sync(&mut self.image, describe)
+        {
+            self.fail(error);
+        }
     }
 
     pub(super) fn receive(&mut self, call: &Call) {
@@ -127,8 +160,7 @@ impl Controller {
             if disk::is_plain_sync(&call.notification) {
                 // The error has left it unknown which file the system call syncs. Queue the system call anyway, so that
                 // sync faults still apply to it.
-                let (call, since) = (call.clone(), Instant::now());
-                self.pending.push_back(PendingSync { call, effects: Vec::new(), path: ".".into(), since });
+                self.pending.push(call, Ticket::default(), Vec::new(), ".".into());
             } else {
                 call.answer(Answer::Continue);
             }
@@ -146,17 +178,27 @@ impl Controller {
             synced = synced.or(self.synced_path(effect)?);
         }
         match synced {
-            Some(path) => {
-                self.pending.push_back(PendingSync { call: call.clone(), effects, path, since: Instant::now() })
+            Some(path) if call.is_waiting() => self.begin_sync(call, effects, path),
+            _ => {
+                self.apply_all(call, &effects);
+                // This does nothing if `apply` has created a file for the peer, which answers the system call.
+                call.answer(Answer::Continue);
             }
-            None => self.complete(call, &effects, Answer::Continue),
         }
         Ok(())
     }
 
+    fn begin_sync(&mut self, call: &Call, effects: Vec<Effect>, path: PathBuf) {
+        let (mut syncs, others): (Vec<_>, _) = effects.into_iter().partition(Effect::is_sync);
+        syncs.retain(|_| self.problem.is_none());
+        let begun = self.image.begin(|image| syncs.iter().try_for_each(|effect| sync(image, effect)));
+        let ticket = begun.map_err(|error| self.fail(error)).unwrap_or_default();
+        self.pending.push(call, ticket, others, path);
+    }
+
     fn refusal(&mut self, effect: &Effect) -> io::Result<Option<Errno>> {
         Ok(match effect {
-            Effect::Allocate(inode) if self.faults.is_full() => self.image.locate(inode)?.map(|_| {
+            Effect::Allocate(inode) if self.faults.is_full() => self.image.names.locate(inode)?.map(|_| {
                 self.faults.refused_write();
                 Errno::NOSPC
             }),
@@ -176,9 +218,11 @@ impl Controller {
     fn synced_path(&mut self, effect: &Effect) -> io::Result<Option<PathBuf>> {
         match effect {
             Effect::SyncAll => Ok(Some(".".into())),
-            Effect::SyncMapped(number) => self.image.find(*number)?.map_or(Ok(None), |file| self.image.locate(&file)),
+            Effect::SyncMapped(number) => {
+                self.image.names.find(*number)?.map_or(Ok(None), |file| self.image.names.locate(&file))
+            }
             Effect::Sync(inode) => {
-                let path = self.image.locate(inode)?;
+                let path = self.image.names.locate(inode)?;
                 if path.is_none() && inode.kind.is_file() {
                     let outside = inode.path()?;
                     let text = format!("syncs {outside:?} outside its directory, where no disk fault applies");
@@ -191,29 +235,32 @@ impl Controller {
         }
     }
 
-    fn complete(&mut self, call: &Call, effects: &[Effect], answer: Answer) {
+    fn apply_all(&mut self, call: &Call, effects: &[Effect]) {
         if self.problem.is_none()
             && call.is_waiting()
             && let Err(error) = effects.iter().try_for_each(|effect| self.apply(call, effect))
         {
             self.fail(error);
         }
-        // This does nothing if `apply` has already answered the system call, which happens when `apply` creates a file
-        // for the peer.
-        call.answer(answer);
     }
 
     fn apply(&mut self, call: &Call, effect: &Effect) -> io::Result<()> {
         match effect {
-            Effect::Sync(inode) => self.image.sync(inode),
-            Effect::SyncMapped(number) => self.image.sync_mapped(*number),
-            Effect::SyncAll => self.image.sync_all(),
+            Effect::Sync(_) | Effect::SyncMapped(_) | Effect::SyncAll => self.image.commit(|image| sync(image, effect)),
+            Effect::SyncRange(file) => {
+                self.image.range_synced.insert(file.birth);
+                Ok(())
+            }
+            Effect::BypassCache => {
+                self.image.contents.bypasses_cache = true;
+                Ok(())
+            }
             Effect::WriteThrough(file) => self.write_through(file),
-            Effect::CreateWriteThrough(creation) if self.image.locate(&creation.directory)?.is_some() => {
+            Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {
                 creation.perform(&call.listener, &call.notification)?.map_or(Ok(()), |file| self.write_through(&file))
             }
             Effect::CreateWriteThrough(creation) => {
-                *self.image.created_elsewhere.entry(creation.path()?).or_default() += 1;
+                *self.image.outside.created.entry(creation.path()?).or_default() += 1;
                 Ok(())
             }
             Effect::Allocate(_) | Effect::SetUpRing => Ok(()),
@@ -221,13 +268,13 @@ impl Controller {
     }
 
     fn write_through(&mut self, file: &Inode) -> io::Result<()> {
-        if let Some(path) = self.image.locate(file)? {
+        if let Some(path) = self.image.names.locate(file)? {
             let text =
                 format!("writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults");
             self.faults.remark(Remark::WriteThrough, &text);
             self.image.exempt.insert(path);
         }
-        self.image.write_through(file)
+        self.image.commit(|image| image.write_through(file))
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
@@ -242,23 +289,44 @@ impl Controller {
     }
 
     pub(super) fn process_ended(&mut self) {
-        self.pending.clear();
+        self.pending = Queue::default();
         self.watchers.clear();
+        self.steps.clear();
         self.faults.end_hold();
-        if let Err(error) = self.image.process_ended() {
+        if let Err(error) = self.image.abort(false).and_then(|()| self.image.process_ended()) {
             self.fail(error);
         }
     }
 
-    pub(super) fn lose_power(&mut self) -> io::Result<PowerLoss> {
+    pub(super) fn finish_recording(&mut self) -> io::Result<Recording> {
+        let recorder = self.recorder.take().ok_or_else(|| io::Error::other("another exploration has used the node"))?;
         self.check()?;
         self.image.adopt_changes()?;
+        self.faults.not_tested(&self.image.exempt, self.synced_outside.clone());
+        recorder.finish(&mut self.image, self.synced_outside.take())
+    }
+
+    pub(super) fn lose_power(&mut self, tear: Option<u64>) -> io::Result<PowerLoss> {
+        self.check()?;
+        self.image.adopt_changes()?;
+        let seed = tear.or(self.faults.tear());
+        let account = seed.map(|seed| capture::tear(&mut self.image, seed)).transpose()?;
         let mut loss = restore(&self.image)?;
+        loss.tear = seed.zip(account);
         loss.exempt.extend(self.image.exempt.iter().cloned());
         loss.has_synced = self.has_synced || !loss.exempt.is_empty();
         self.faults.lost_power(&loss, self.synced_outside.take());
         // Reset the image, so that the next start treats the whole directory as synced.
         self.image = Image::empty(&self.image.names.path)?;
         Ok(loss)
+    }
+}
+
+fn sync(image: &mut Image, effect: &Effect) -> io::Result<()> {
+    match effect {
+        Effect::Sync(inode) => image.sync(inode),
+        Effect::SyncMapped(number) => image.sync_mapped(*number),
+        Effect::SyncAll => image.sync_all(),
+        _ => Ok(()),
     }
 }

@@ -1,9 +1,10 @@
 //! The handle to a peer's disk. The disk persists across restarts, while each new process gets its own seccomp
 //! listener.
 
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use peer_base::diag::node_id::NodeId;
@@ -11,11 +12,14 @@ use peer_base::util::threads;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use tokio::sync::oneshot;
 
-use super::controller::{Call, Controller, Job};
+use super::controller::{Controller, Job};
 use super::faults::{Faults, Switches};
 use super::image::Image;
+use super::queue::Call;
+use super::recorder::Recorder;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
+use crate::disk::crash::Recording;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
@@ -97,9 +101,32 @@ impl Device {
         self.switches.is_off.store(true, Ordering::Release);
     }
 
-    /// Undoes all unsynced changes. All processes of the peer must have ended.
-    pub(crate) async fn lose_power(&self) -> io::Result<PowerLoss> {
-        self.ask(Controller::lose_power).await
+    /// Returns a flag that says whether a fault is holding or delaying a sync.
+    pub(crate) fn stall_flag(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.switches.is_stalled)
+    }
+
+    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the disk's own seed.
+    pub(crate) async fn lose_power(&self, tear: Option<u64>) -> io::Result<PowerLoss> {
+        self.ask(move |disk| disk.lose_power(tear)).await
+    }
+
+    pub(crate) async fn tear(&self, seed: u64) -> io::Result<()> {
+        self.ask(move |disk| disk.check().map(|()| disk.faults.set_tear(seed))).await
+    }
+
+    /// Begins to record a crash point at each sync. `log` is the file that receives the acknowledgements.
+    pub(crate) async fn record(&self, log: File) -> io::Result<()> {
+        self.ask(|disk| disk.check().map(|()| disk.recorder = Some(Recorder::new(log)))).await
+    }
+
+    /// Ends the recording with a last crash point. All processes of the peer must have ended.
+    pub(crate) async fn finish_recording(&self) -> io::Result<Recording> {
+        self.ask(Controller::finish_recording).await
+    }
+
+    pub(crate) fn cancel_recording(&self) {
+        self.tell(|disk| disk.recorder = None);
     }
 
     pub(crate) async fn inject(&self, fault: SyncFault) -> io::Result<()> {
@@ -118,7 +145,7 @@ impl Device {
     }
 
     pub(crate) async fn sync(&self) -> io::Result<()> {
-        self.ask(|disk| disk.check().and_then(|()| disk.image.sync_all())).await
+        self.ask(|disk| disk.check().and_then(|()| disk.image.adopt_all())).await
     }
 
     /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns `None` if that fault is
@@ -126,6 +153,13 @@ impl Device {
     pub(crate) async fn held(&self) -> Option<PathBuf> {
         let (watcher, path) = oneshot::channel();
         self.tell(|disk| disk.watchers.push(watcher));
+        path.await.ok()
+    }
+
+    /// Like [`held`](Self::held), but also completes that sync.
+    pub(crate) async fn step(&self) -> Option<PathBuf> {
+        let (step, path) = oneshot::channel();
+        self.tell(|disk| disk.steps.push_back(step));
         path.await.ok()
     }
 

@@ -32,6 +32,8 @@ pub(super) struct Switches {
     /// True from a power cut until the next start. All syncs block while this is set, so a child process that briefly
     /// outlives the peer cannot make data durable.
     pub(super) is_off: AtomicBool,
+    /// Whether a fault is holding or delaying a sync right now.
+    pub(super) is_stalled: Arc<AtomicBool>,
 }
 
 pub(super) struct Faults {
@@ -43,12 +45,16 @@ pub(super) struct Faults {
     sync: Option<(SyncFault, FaultBand)>,
     full: Option<FaultBand>,
     off: Option<FaultBand>,
+    /// The seed with which power losses are torn.
+    tear: Option<u64>,
     remarked: HashSet<Remark>,
     /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a sync, `no_write` when a
-    /// write is refused, and `no_file` when a power loss finds a file.
+    /// write is refused, `no_file` when a power loss finds a file, and `no_tear` when a torn power loss finds an
+    /// unsynced change.
     no_sync: Option<Caveat>,
     no_write: Option<Caveat>,
     no_file: Option<Caveat>,
+    no_tear: Option<Caveat>,
 }
 
 impl Faults {
@@ -62,6 +68,8 @@ impl Faults {
             sync: None,
             full: None,
             off: None,
+            tear: None,
+            no_tear: None,
             remarked,
             no_sync,
             no_write,
@@ -80,6 +88,7 @@ impl Faults {
             SyncFault::Hold => "syncs are held".to_owned(),
             SyncFault::Delay(delay) => format!("syncs take {}", display(delay)),
             SyncFault::Fail => "syncs fail".to_owned(),
+            SyncFault::DropPages => "syncs fail and drop their pages".to_owned(),
         });
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
         // If this fault is already active, do not raise a second caveat for it.
@@ -116,7 +125,23 @@ impl Faults {
         self.switches.is_full.store(is_full, Ordering::Release);
     }
 
+    pub(super) fn tear(&self) -> Option<u64> {
+        self.tear
+    }
+
+    pub(super) fn set_tear(&mut self, seed: u64) {
+        self.tear = Some(seed);
+        self.expect_tear();
+    }
+
+    fn expect_tear(&mut self) {
+        if self.no_tear.is_none() {
+            self.no_tear = Some(self.raise(Doubt::NoTear(self.peer.clone())));
+        }
+    }
+
     pub(super) fn heal(&mut self) {
+        self.tear = None;
         self.set_sync(None);
         self.set_full(false);
     }
@@ -125,15 +150,24 @@ impl Faults {
     pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
         self.off.take().inspect(FaultBand::end);
         self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
-        let node = || self.peer.clone();
+        if loss.seed().is_some() {
+            self.expect_tear();
+        }
+        self.no_tear.iter().filter(|_| loss.has_torn()).for_each(Caveat::withdraw);
         // Keep one warning for all power losses, and withdraw it permanently once any power loss finds files in the
         // directory. It is normal for some power losses to happen before the peer has written anything.
-        let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(node())));
+        let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(self.peer.clone())));
         if loss.had_files() {
             no_file.withdraw();
         }
         self.no_file = Some(no_file);
-        let exempt = loss.exempt().iter().map(|path| Doubt::ExemptFile { node: node(), path: path.clone() });
+        self.not_tested(loss.exempt(), outside);
+    }
+
+    /// Warns about the files that cannot lose data.
+    pub(super) fn not_tested<'a>(&self, exempt: impl IntoIterator<Item = &'a PathBuf>, outside: Option<PathBuf>) {
+        let node = || self.peer.clone();
+        let exempt = exempt.into_iter().map(|path| Doubt::ExemptFile { node: node(), path: path.clone() });
         for doubt in outside.map(|path| Doubt::FileOutside { node: node(), path }).into_iter().chain(exempt) {
             self.raise(doubt);
         }

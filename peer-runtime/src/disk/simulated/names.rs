@@ -9,7 +9,8 @@ use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::live::{self, Link};
+use super::finder::{Finder, Link};
+use super::live;
 use crate::os::disk::{Inode, InodeId};
 
 /// The maximum number of times that a directory is listed. A listing is repeated if an entry vanishes before it is
@@ -26,7 +27,15 @@ struct Record {
 pub(super) struct Names {
     pub(super) path: PathBuf,
     pub(super) root: Inode,
-    records: HashMap<InodeId, Record>,
+    records: BTreeMap<InodeId, Record>,
+    finder: Finder,
+}
+
+/// A durable directory entry, and the inode that it referred to before a change.
+pub(super) struct NameEdit {
+    directory: Inode,
+    name: OsString,
+    before: Option<Inode>,
 }
 
 /// The result of a sync: the inodes that gained their first durable name, and the inodes that lost their last durable
@@ -35,16 +44,22 @@ pub(super) struct Names {
 pub(super) struct Changes {
     pub(super) added: Vec<Inode>,
     pub(super) removed: Vec<Inode>,
+    pub(super) edits: Vec<NameEdit>,
 }
 
 impl Names {
     pub(super) fn new(root: Inode) -> io::Result<Self> {
-        let records = HashMap::from([(root.id, Record::new(&root))]);
-        Ok(Self { path: root.path()?, root, records })
+        let records = BTreeMap::from([(root.id, Record::new(&root))]);
+        Ok(Self { path: root.path()?, finder: Finder::new(&root)?, root, records })
     }
 
     pub(super) fn contains(&self, id: InodeId) -> bool {
         self.records.contains_key(&id)
+    }
+
+    /// Returns the handle that is open for an inode with a durable name. Sharing it saves a descriptor.
+    pub(super) fn inode(&self, id: InodeId) -> Option<Inode> {
+        Some(self.records.get(&id)?.inode.clone())
     }
 
     pub(super) fn inodes(&self) -> impl Iterator<Item = &Inode> {
@@ -58,14 +73,48 @@ impl Names {
 
     /// Returns all durable entries below the root. Each directory sorts before its content.
     pub(super) fn tree(&self) -> BTreeMap<PathBuf, Inode> {
+        self.tree_before(std::iter::empty())
+    }
+
+    /// Returns the tree as it was before these edits, which must be the newest ones in their order.
+    pub(super) fn tree_before<'a>(&'a self, edits: impl Iterator<Item = &'a NameEdit>) -> BTreeMap<PathBuf, Inode> {
+        let mut edited = HashMap::<_, HashMap<_, _>>::new();
+        for NameEdit { directory, name, before } in edits {
+            edited.entry(directory.id).or_default().entry(name).or_insert(before.as_ref());
+        }
         let (mut tree, mut directories) = (BTreeMap::new(), vec![(self.path.clone(), self.root.id)]);
         while let Some((path, directory)) = directories.pop() {
-            for (name, inode) in self.children(directory) {
+            let edited = edited.remove(&directory).unwrap_or_default();
+            let unchanged = self.children(directory).filter(|(name, _)| !edited.contains_key(name));
+            for (name, inode) in unchanged.chain(edited.iter().filter_map(|(name, before)| Some((*name, (*before)?)))) {
                 directories.push((path.join(name), inode.id));
                 tree.insert(path.join(name), inode.clone());
             }
         }
         tree
+    }
+
+    /// Returns the inode's path relative to the peer's directory, or `None` if the inode is not on this disk.
+    pub(super) fn locate(&mut self, inode: &Inode) -> io::Result<Option<PathBuf>> {
+        let mut path = inode.path()?;
+        if !path.starts_with(&self.path) && !self.contains(inode.id) {
+            let Some(link) = self.finder.links(inode)?.pop() else { return Ok(None) };
+            path = link.inode.path()?;
+        }
+        Ok(Some(self.relative(&path)))
+    }
+
+    /// Finds the file on this disk that has the given inode number.
+    pub(super) fn find(&mut self, number: u64) -> io::Result<Option<Inode>> {
+        match self.records.range(InodeId::with_number(number)).find(|(_, record)| record.inode.kind.is_file()) {
+            Some((_, known)) => Ok(Some(known.inode.clone())),
+            None => self.finder.file(number),
+        }
+    }
+
+    pub(super) fn has_link_outside(&mut self, inode: &Inode) -> io::Result<bool> {
+        let count = live::link_count(inode)?;
+        Ok(inode.kind.is_file() && count > 1 && self.finder.links(inode)?.len() < count)
     }
 
     pub(super) fn relative(&self, path: &Path) -> PathBuf {
@@ -88,8 +137,7 @@ impl Names {
 
     /// Makes the inode's path durable. If the inode is a directory, also makes its entries durable.
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<Changes> {
-        let (unsettled, settled, added) = Default::default();
-        let mut update = Update { names: self, unsettled, settled, added };
+        let mut update = Update::new(self);
         // Syncing a deleted file does not make the deletion durable.
         let links = live::link_count(inode)?;
         if links > 1 || (links == 1 && !update.names.is_in_place(inode.id)) {
@@ -101,6 +149,18 @@ impl Names {
             update.settle_all()?;
         }
         Ok(update.finish())
+    }
+
+    /// Reverts the edits of the newest sync.
+    pub(super) fn undo(&mut self, edits: Vec<NameEdit>) {
+        let mut update = Update::new(self);
+        for NameEdit { directory, name, before } in edits.into_iter().rev() {
+            update.assign(&directory, &name, before.as_ref());
+            update.unsettled.push(directory);
+        }
+        let root = update.names.root.id;
+        update.settled = update.unsettled.iter().map(|inode| inode.id).filter(|id| *id != root).collect();
+        update.finish();
     }
 }
 
@@ -116,12 +176,29 @@ struct Update<'a> {
     unsettled: Vec<Inode>,
     settled: HashSet<InodeId>,
     added: Vec<Inode>,
+    edits: Vec<NameEdit>,
 }
 
-impl Update<'_> {
+impl<'a> Update<'a> {
+    fn new(names: &'a mut Names) -> Self {
+        Self { names, unsettled: Vec::new(), settled: HashSet::new(), added: Vec::new(), edits: Vec::new() }
+    }
+
     fn read_directory(&mut self, directory: &Inode) -> io::Result<()> {
         for _ in 0..LISTINGS {
+            if let Some(changed) = self.names.finder.take_changed(directory.id) {
+                // A missing entry may have just been renamed. Its new name is then among the next changes.
+                let mut is_complete = true;
+                for name in changed {
+                    is_complete &= self.read_name(directory, &name)?;
+                }
+                if is_complete {
+                    break;
+                }
+                continue;
+            }
             let listing = directory.list()?;
+            self.names.finder.add_effort(listing.len());
             let durable = &self.record(directory).children;
             let differs = |name: &&OsString| listing.get(*name) != durable.get(*name).map(|id| &id.number);
             let changed: BTreeSet<OsString> = listing.keys().chain(durable.keys()).filter(differs).cloned().collect();
@@ -157,6 +234,10 @@ impl Update<'_> {
         if displaced == inode.map(|inode| inode.id) {
             return false;
         }
+        let before = displaced.and_then(|id| self.names.inode(id));
+        self.edits.push(NameEdit { directory: directory.clone(), name: name.to_owned(), before });
+        // The entry may now differ from the real one, so the next sync of the directory must read it.
+        self.names.finder.mark_changed(directory.id, name);
         let name = (directory.id, name.to_owned());
         if let Some(record) = displaced.and_then(|id| self.names.records.get_mut(&id)) {
             record.names.remove(&name);
@@ -193,7 +274,7 @@ impl Update<'_> {
 
     fn settle(&mut self, inode: &Inode) -> io::Result<()> {
         let mut former = self.names.records.get(&inode.id).map(|record| record.names.clone()).unwrap_or_default();
-        let links = live::links(&self.names.path, inode)?;
+        let links = self.names.finder.links(inode)?;
         for Link { directory, name, inode } in &links {
             former.remove(&(directory.id, name.clone()));
             self.assign(directory, name, Some(inode));
@@ -224,11 +305,11 @@ impl Update<'_> {
     }
 
     fn finish(self) -> Changes {
-        let Self { names: Names { records, .. }, mut settled, mut added, .. } = self;
+        let Self { names: Names { records, .. }, mut settled, mut added, edits, .. } = self;
         settled
             .retain(|id| records.get(id).is_some_and(|record| record.names.is_empty() && record.children.is_empty()));
         added.retain(|inode| !settled.contains(&inode.id));
         let removed = settled.iter().filter_map(|id| Some(records.remove(id)?.inode)).collect();
-        Changes { added, removed }
+        Changes { added, removed, edits }
     }
 }

@@ -6,16 +6,17 @@
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::name::random_name;
 
-use super::content::{Content, Difference};
 use super::image::Image;
 use super::live::{self, about};
+use super::mirror;
+use crate::disk::crash::{Content, PAGE};
 use crate::disk::loss::{FileLoss, NameChange, PowerLoss};
-use crate::os::disk::{Inode, InodeId, is_mount_point};
+use crate::os::disk::{Birth, Inode, InodeId, is_mount_point};
 
 /// A file that survives the power loss. It can be of any type except a directory.
 struct Survivor<'a> {
@@ -87,7 +88,7 @@ impl Restoration<'_> {
         for (path, inode) in durable {
             if inode.kind.is_dir() && !current.get(path).is_some_and(Metadata::is_dir) {
                 inode.replicate(path).and_then(|()| self.unlock(path)).map_err(about(path))?;
-                self.report(path, NameChange::Restored, (0, 0));
+                self.report(path, NameChange::Restored, 0);
             }
         }
         for (place, Survivor { durable, .. }) in staged {
@@ -101,17 +102,25 @@ impl Restoration<'_> {
     /// its durable names.
     fn revert(&mut self, survivor: &Survivor<'_>, place: &Path) -> io::Result<bool> {
         let Survivor { inode, durable, current } = survivor;
-        let content = self.image.contents.get(&inode.id).cloned().unwrap_or_default();
-        let difference = (inode.kind.is_file() && !current.is_empty()).then(|| content.compare(inode)).transpose()?;
+        let content = self.image.contents.synced(inode.id).cloned().unwrap_or_default();
+        let difference =
+            (inode.kind.is_file() && !current.is_empty()).then(|| Difference::of(inode, &content)).transpose()?;
         let difference = difference.filter(|difference| !difference.is_empty());
+        let reported = self.losses.len();
         self.report_survivor(survivor, difference.as_ref());
+        if let Some(first) = self.losses.get_mut(reported) {
+            // This also covers a file that was truncated and then deleted.
+            first.truncated = content.length().saturating_sub(inode.metadata()?.len());
+            first.has_range_sync = self.image.range_synced.contains(&inode.birth);
+            first.dropped_pages = self.image.contents.dropped_pages(inode.id);
+        }
         let is_linked_outside = live::link_count(inode)? > current.len();
         if current.is_empty() || (difference.is_some() && is_linked_outside) {
             recreate(inode, &content, place)?;
             return current.iter().try_for_each(fs::remove_file).map(|()| true);
         }
         if let Some(difference) = difference {
-            content.write_back(inode, &difference)?;
+            difference.undo(inode, &content)?;
         }
         if current != durable {
             fs::rename(current[0], place)?;
@@ -121,7 +130,8 @@ impl Restoration<'_> {
     }
 
     fn remove(&mut self, path: &Path, metadata: &Metadata) -> io::Result<()> {
-        self.report(path, NameChange::Removed, (if metadata.is_file() { metadata.len() } else { 0 }, 0));
+        let loss = self.loss(path, NameChange::Removed, if metadata.is_file() { metadata.len() } else { 0 });
+        self.losses.push(FileLoss { has_range_sync: self.image.range_synced.contains(&Birth::of(metadata)), ..loss });
         self.unlocked.remove(path);
         if metadata.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) }
     }
@@ -137,10 +147,10 @@ impl Restoration<'_> {
 
     fn report_survivor(&mut self, Survivor { durable, current, .. }: &Survivor<'_>, difference: Option<&Difference>) {
         // If a file has several names, report its lost bytes only under the first name.
-        let mut bytes = difference.map(|difference| (difference.written, difference.truncated));
-        let mut former = durable.iter().filter(|path| !current.contains(path));
+        let mut bytes = difference.map(|difference| difference.written);
+        let mut former = durable.iter().filter(|path| current.binary_search(path).is_err());
         for path in current {
-            let change = match durable.contains(path) {
+            let change = match durable.binary_search(path).is_ok() {
                 true if bytes.is_none() => continue,
                 true => NameChange::None,
                 false => {
@@ -149,18 +159,54 @@ impl Restoration<'_> {
             };
             self.report(path, change, bytes.take().unwrap_or_default());
         }
-        former.for_each(|path| self.report(path, NameChange::Restored, (0, 0)));
+        former.for_each(|path| self.report(path, NameChange::Restored, 0));
     }
 
-    fn report(&mut self, path: &Path, change: NameChange, (bytes, truncated): (u64, u64)) {
-        self.losses.push(FileLoss { path: self.image.names.relative(path), bytes, truncated, change });
+    fn report(&mut self, path: &Path, change: NameChange, bytes: u64) {
+        self.losses.push(self.loss(path, change, bytes));
+    }
+
+    fn loss(&self, path: &Path, change: NameChange, bytes: u64) -> FileLoss {
+        let path = self.image.names.relative(path);
+        FileLoss { path, bytes, change, truncated: 0, has_range_sync: false, dropped_pages: Vec::new() }
     }
 }
 
 fn recreate(inode: &Inode, content: &Content, path: &Path) -> io::Result<()> {
     inode.replicate(path)?;
     match Inode::at(path)? {
-        Some(file) if file.kind.is_file() => content.write_back(&file, &content.compare(&file)?),
+        Some(file) if file.kind.is_file() => Difference::of(&file, content)?.undo(&file, content),
         _ => Ok(()),
+    }
+}
+
+/// How a file differs from its durable content.
+struct Difference {
+    /// The pages that must be written back.
+    pages: Vec<u64>,
+    /// The number of bytes that were appended or changed.
+    written: u64,
+    is_truncated: bool,
+}
+
+impl Difference {
+    fn of(file: &Inode, durable: &Content) -> io::Result<Self> {
+        let (current, length) = (mirror::read_over(durable, file)?, file.metadata()?.len());
+        let pages = durable.changed_since(&current);
+        let changed =
+            |&page: &u64| durable.bytes(page).iter().zip(current.bytes(page)).filter(|(old, new)| old != new).count();
+        let written = pages.iter().map(changed).sum::<usize>() as u64 + length.saturating_sub(durable.length());
+        Ok(Self { pages, written, is_truncated: length < durable.length() })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.written == 0 && !self.is_truncated
+    }
+
+    fn undo(&self, file: &Inode, durable: &Content) -> io::Result<()> {
+        let file = file.open_to_write()?;
+        file.set_len(durable.length())?;
+        self.pages.iter().try_for_each(|&page| file.write_all_at(durable.bytes(page), page * PAGE))?;
+        durable.modified.map_or(Ok(()), |modified| file.set_modified(modified))
     }
 }

@@ -14,6 +14,8 @@ use super::problem::Problem;
 use super::ranking::{self, Diagnosis};
 use super::replay::Replay;
 use crate::diag::labels::Labels;
+#[cfg(feature = "faults")]
+use crate::harness::rerun;
 use crate::net::NetworkReport;
 use crate::scope::{self, Attachment, Line, Scope, lane};
 
@@ -57,7 +59,7 @@ pub(crate) struct AttemptOutcome {
         allow(dead_code, reason = "there are no histories and no bundles")
     )]
     pub(crate) counterexample: Vec<Span>,
-    /// The information for replaying the fault schedule, if a nemesis ran.
+    /// The information for replaying the schedule of a nemesis, or the crash state of an exploration.
     #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(crate) replay: Option<Replay>,
     /// Further files for the bundle.
@@ -73,6 +75,11 @@ impl AttemptOutcome {
         self.keep_traffic(scope);
         (self.attachments, self.lane) = (scope.attachments(), scope.lane().entries());
         self.seed = scope.network().seed();
+        #[cfg(feature = "faults")]
+        if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
+            let command = rerun::somehow(scope.name(), rerun::Ignored::of_plain_test());
+            (self.replay, self.seed) = (Some(Replay { variable, file, command, can_shrink: false }), Some(seed));
+        }
         #[cfg(feature = "harness")]
         if self.files.is_none()
             && crate::harness::bundle::is_wanted()

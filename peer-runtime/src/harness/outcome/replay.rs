@@ -1,11 +1,13 @@
-//! How to rerun a failed test with the fault schedule that is saved in its bundle.
+//! How to rerun a failed test with the fault schedule or the crash state that is saved in its bundle.
 
 #[cfg(feature = "harness")]
 use std::path::Path;
 
 #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
 pub(crate) struct Replay {
-    /// The file name of the fault schedule in the bundle.
+    /// The environment variable that names the file.
+    pub(crate) variable: &'static str,
+    /// The name of the file in the bundle.
     pub(crate) file: &'static str,
     /// The shell command that runs the test.
     pub(crate) command: String,
@@ -18,6 +20,6 @@ impl Replay {
     pub(crate) fn text(&self, bundle: &Path) -> String {
         let path = bundle.join(self.file).display().to_string();
         let shrink = if self.can_shrink { "\nto shrink the schedule, also set PEER_SHRINK=10m" } else { "" };
-        format!("replay: PEER_NEMESIS={} {}{shrink}", shlex::try_quote(&path).unwrap_or_default(), self.command)
+        format!("replay: {}={} {}{shrink}", self.variable, shlex::try_quote(&path).unwrap_or_default(), self.command)
     }
 }

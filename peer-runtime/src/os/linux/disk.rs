@@ -1,12 +1,16 @@
 //! Kernel support for simulated disks: intercepts a peer's file system calls, and resolves the inodes that they refer
 //! to.
 
+mod cache;
 mod caller;
 mod calls;
 mod creation;
 mod files;
 mod inode;
+mod watcher;
 
-pub(crate) use calls::{Effect, effects, filter, is_plain_sync, is_plain_write};
+pub(crate) use cache::{PageCache, cache_purges};
+pub(crate) use calls::{Effect, effects, filter, is_plain_sync, is_plain_write, sync_name};
 pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
 pub(crate) use inode::{Birth, Inode, InodeId};
+pub(crate) use watcher::NameWatcher;

@@ -24,21 +24,34 @@ const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
 
-/// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of one argument.
+/// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of two arguments.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rule {
     call: c_long,
-    /// The index of the argument, the comparison, and its operand.
-    condition: Option<(usize, u32, u32)>,
+    /// Each has the index of the argument, the comparison, and its operand.
+    conditions: [Option<(usize, u32, u32)>; 2],
 }
 
 impl Rule {
     pub(crate) const fn always(call: c_long) -> Self {
-        Self { call, condition: None }
+        Self { call, conditions: [None; 2] }
     }
 
     pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
-        Self { call, condition: Some((argument, BPF_JSET, mask)) }
+        Self { call, conditions: [Some((argument, BPF_JSET, mask)), None] }
+    }
+
+    /// Limits the rule to calls in which an argument has this value.
+    pub(crate) const fn when(self, argument: usize, value: u32) -> Self {
+        Self { conditions: [self.conditions[0], Some((argument, BPF_JEQ, value))], ..self }
+    }
+
+    pub(crate) fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
+        let holds = |&(argument, comparison, operand): &(usize, u32, u32)| match comparison {
+            BPF_JSET => args[argument] as u32 & operand != 0,
+            _ => args[argument] as u32 == operand,
+        };
+        *call == Some(self.call) && self.conditions.iter().flatten().all(holds)
     }
 }
 
@@ -55,12 +68,15 @@ impl Filter {
         let suspend = instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0);
         let skip_if_native = instruction(libc::BPF_JMP | BPF_JEQ, ARCHITECTURE.unwrap_or_default(), 1, 0);
         let mut program = vec![load(offset_of!(seccomp_data, arch)), skip_if_native, suspend];
-        for Rule { call, condition } in rules {
+        for Rule { call, conditions } in rules {
+            // The number of instructions from here to the next rule.
+            let mut rest = 2 * conditions.iter().flatten().count() as u8 + 1;
             program.push(load(offset_of!(seccomp_data, nr)));
-            program.push(skip_unless(BPF_JEQ, *call as u32, if condition.is_some() { 3 } else { 1 }));
-            if let Some((argument, comparison, operand)) = *condition {
+            program.push(skip_unless(BPF_JEQ, *call as u32, rest));
+            for &(argument, comparison, operand) in conditions.iter().flatten() {
+                rest -= 2;
                 program.push(load(offset_of!(seccomp_data, args) + argument * size_of::<u64>()));
-                program.push(skip_unless(comparison, operand, 1));
+                program.push(skip_unless(comparison, operand, rest));
             }
             program.push(suspend);
         }

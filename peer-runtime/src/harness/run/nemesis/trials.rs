@@ -18,6 +18,7 @@ use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
 use crate::scope::Scope;
+use crate::scope::progress::Printer;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
@@ -38,7 +39,10 @@ pub(crate) fn attempt(
     run: impl Fn(&dyn Fn(&Scope)) -> AttemptOutcome,
 ) -> AttemptOutcome {
     let trial = Arc::<Trial>::default();
+    let (notes, path) = (sink.clone(), test.path());
+    let printer: Arc<Printer> = Arc::new(move |text| notes.note(&path, Note::Progress(text)));
     let mut outcome = run(&|scope| {
+        scope.progress().print_with(&printer);
         trial.watch(scope);
         on_start(scope);
     });
@@ -53,9 +57,9 @@ pub(crate) fn attempt(
         faults(schedule)
     ));
     outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
-    let (path, ignored) = (test.path(), rerun::Ignored::of(test));
-    let command = rerun::command(&path, ignored).unwrap_or_else(|| rerun::directly(&path, ignored));
-    let mut replay = Replay { file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
+    let command = rerun::somehow(&test.path(), rerun::Ignored::of(test));
+    let mut replay =
+        Replay { variable: "PEER_NEMESIS", file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
     // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
     if let Ok(Some(limit)) = shrink_limit() {
         let mut rerun = Rerun { test, sink, is_pointless, run, symptom };
@@ -69,7 +73,8 @@ pub(crate) fn attempt(
         outcome.attachments.push((SHRUNK_FILE.to_owned(), shrunk.schedule.to_string().as_bytes().into()));
         replay = Replay { file: SHRUNK_FILE, can_shrink: !shrunk.is_complete, ..replay };
     }
-    AttemptOutcome { replay: Some(replay), ..outcome }
+    // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.
+    AttemptOutcome { replay: outcome.replay.or(Some(replay)), ..outcome }
 }
 
 fn add_histories(outcome: &mut AttemptOutcome, trial: &Trial) {

@@ -29,9 +29,30 @@ const SYNCS: &[Rule] = &[
     Rule::any_bit(libc::SYS_pwritev2, 5, SYNC_WRITE),
     Rule::always(libc::SYS_io_submit),
     Rule::always(libc::SYS_io_uring_setup),
+    Rule::always(SYNC_FILE_RANGE),
 ];
 
-/// The system call number of `sendfile`. Older versions of the libc crate lack it for aarch64.
+const DIRECT: u32 = libc::O_DIRECT as u32;
+/// The flag `RWF_DONTCACHE` of Linux 6.14.
+const DONT_CACHE: u32 = 0x80;
+/// The modes of `fallocate` that change no data, or that leave a hole where they do.
+const PLAIN_FALLOCATE: u32 = (libc::FALLOC_FL_KEEP_SIZE | libc::FALLOC_FL_PUNCH_HOLE) as u32;
+
+/// The system calls after which a changed page may be missing from the page cache.
+const CACHE_BYPASSES: &[Rule] = &[
+    #[cfg(target_arch = "x86_64")]
+    Rule::any_bit(libc::SYS_open, 1, DIRECT),
+    Rule::any_bit(libc::SYS_openat, 2, DIRECT),
+    Rule::any_bit(libc::SYS_fcntl, 2, DIRECT).when(1, libc::F_SETFL as u32),
+    Rule::always(FADVISE).when(3, libc::POSIX_FADV_DONTNEED as u32),
+    Rule::any_bit(libc::SYS_fallocate, 1, !PLAIN_FALLOCATE),
+    Rule::any_bit(libc::SYS_pwritev2, 5, DONT_CACHE),
+    Rule::any_bit(libc::SYS_preadv2, 5, DONT_CACHE),
+];
+
+// The system call numbers that some versions of the libc crate lack for aarch64.
+const FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
+const SYNC_FILE_RANGE: c_long = if cfg!(target_arch = "x86_64") { 277 } else { 84 };
 const SENDFILE: c_long = if cfg!(target_arch = "x86_64") { 40 } else { 71 };
 
 const WRITES: [c_long; 9] = [
@@ -57,6 +78,10 @@ pub(crate) enum Effect {
     /// Syncs the file with this inode number.
     SyncMapped(u64),
     SyncAll,
+    /// Calls `sync_file_range`, which makes nothing durable.
+    SyncRange(Inode),
+    /// From now on, a changed page of any file may be missing from the page cache.
+    BypassCache,
     /// Writes to this file may become durable without a separate sync call, as with `O_SYNC`.
     WriteThrough(Inode),
     /// Creates a new file whose writes may be durable without a separate sync call.
@@ -67,15 +92,38 @@ pub(crate) enum Effect {
     SetUpRing,
 }
 
+impl Effect {
+    pub(crate) fn is_sync(&self) -> bool {
+        matches!(self, Self::Sync(_) | Self::SyncMapped(_) | Self::SyncAll)
+    }
+}
+
 pub(crate) fn filter(with_writes: bool) -> Filter {
     let writes = WRITES.map(Rule::always);
-    Filter::new(&[SYNCS, if with_writes { &writes } else { &[] }].concat())
+    Filter::new(&[SYNCS, CACHE_BYPASSES, if with_writes { &writes } else { &[] }].concat())
 }
 
 /// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.
-pub(crate) fn is_plain_write(Notification { call, args, .. }: &Notification) -> bool {
+pub(crate) fn is_plain_write(notification @ Notification { call, args, .. }: &Notification) -> bool {
     let syncs = *call == Some(libc::SYS_pwritev2) && args[5] as u32 & SYNC_WRITE != 0;
-    !syncs && call.is_some_and(|call| WRITES.contains(&call))
+    !syncs && call.is_some_and(|call| WRITES.contains(&call)) && !bypasses_cache(notification)
+}
+
+fn bypasses_cache(notification: &Notification) -> bool {
+    CACHE_BYPASSES.iter().any(|rule| rule.matches(notification))
+}
+
+/// Returns the name of a system call that syncs.
+pub(crate) fn sync_name(notification: &Notification) -> &'static str {
+    match notification.call {
+        Some(libc::SYS_fsync) => "fsync",
+        Some(libc::SYS_fdatasync) => "fdatasync",
+        Some(libc::SYS_syncfs) => "syncfs",
+        Some(libc::SYS_msync) => "msync",
+        Some(libc::SYS_pwritev2) => "pwritev2",
+        Some(libc::SYS_io_submit) => "io_submit",
+        _ => "sync",
+    }
 }
 
 /// Whether the system call only syncs, and has no other effect.
@@ -86,18 +134,24 @@ pub(crate) fn is_plain_sync(notification: &Notification) -> bool {
 pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
     let call = notification.call.ok_or_else(|| io::Error::other("it runs a program of another architecture"))?;
     let caller = Caller::new(notification.tid);
-    caller.with_access(|| decode(&caller, call, notification.args)).map_err(|error| match error.kind() {
-        io::ErrorKind::PermissionDenied => io::Error::other(
-            "access to the process's open files or memory is denied; it may have cleared `PR_SET_DUMPABLE`, or \
+    let effects =
+        caller.with_access(|| decode(&caller, call, notification.args)).map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => io::Error::other(
+                "access to the process's open files or memory is denied; it may have cleared `PR_SET_DUMPABLE`, or \
              `kernel.yama.ptrace_scope` is above 1",
-        ),
-        _ => error,
-    })
+            ),
+            _ => error,
+        })?;
+    Ok(bypasses_cache(notification).then_some(Effect::BypassCache).into_iter().chain(effects).collect())
 }
 
 fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effect>> {
     match (call, args) {
         (libc::SYS_fsync | libc::SYS_fdatasync, [fd, ..]) => sync(caller, fd),
+        // Only a remark in the report depends on this call, so a failure to inspect it is ignored.
+        (SYNC_FILE_RANGE, [fd, ..]) => {
+            Ok(Vec::from_iter(caller.file(fd).ok().flatten().map(|it| Effect::SyncRange(it.inode))))
+        }
         (libc::SYS_sync, _) => Ok(vec![Effect::SyncAll]),
         (libc::SYS_syncfs, [fd, ..]) => Ok(Vec::from_iter(caller.file(fd)?.map(|_| Effect::SyncAll))),
         (libc::SYS_msync, [start, length, ..]) => {
@@ -107,7 +161,10 @@ fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effec
         (libc::SYS_open, [path, flags, mode, ..]) => open(caller, libc::AT_FDCWD as u64, path, flags, mode),
         (libc::SYS_openat, [directory, path, flags, mode, ..]) => open(caller, directory, path, flags, mode),
         (libc::SYS_openat2, [directory, path, how, ..]) => match caller.words(how, 2)?[..] {
-            [flags, mode] => open(caller, directory, path, flags, mode),
+            [flags, mode] => {
+                let bypass = (flags as u32 & DIRECT != 0).then_some(Effect::BypassCache);
+                Ok(bypass.into_iter().chain(open(caller, directory, path, flags, mode)?).collect())
+            }
             _ => Ok(Vec::new()),
         },
         (libc::SYS_io_submit, [_, count, list, ..]) => submit(caller, list, count),
@@ -173,6 +230,7 @@ fn submit(caller: &Caller, list: u64, count: u64) -> io::Result<Vec<Effect>> {
         // The start of a little-endian `struct iocb`.
         let [_, key_and_flags, operation_and_fd, buffer, length, offset] = caller.words(request, 6)?[..] else { break };
         let (fd, flags) = (operation_and_fd >> 32, (key_and_flags >> 32) as u32);
+        effects.extend((flags & DONT_CACHE != 0).then_some(Effect::BypassCache));
         effects.extend(match operation_and_fd as u16 {
             AIO_FSYNC | AIO_FDATASYNC => sync(caller, fd)?,
             AIO_WRITE => write(caller, fd, Some(offset), length, flags)?,

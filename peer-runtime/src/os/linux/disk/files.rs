@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
@@ -11,9 +12,10 @@ use rustix::io::Errno;
 /// The interval for polling the coarse clock that file timestamps use. That clock ticks every 1 to 10 ms.
 const TICK_POLL: Duration = Duration::from_millis(1);
 
-/// Returns the first offset at or after `offset` that is not in a hole.
-pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<u64>> {
-    match rustix::fs::seek(file, SeekFrom::Data(offset)) {
+/// Returns the first range of bytes at or after `offset` that has no hole.
+pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {
+    let start = rustix::fs::seek(file, SeekFrom::Data(offset));
+    match start.and_then(|start| Ok(start..rustix::fs::seek(file, SeekFrom::Hole(start))?.max(start + 1))) {
         Err(Errno::NXIO) => Ok(None),
         found => Ok(Some(found?)),
     }

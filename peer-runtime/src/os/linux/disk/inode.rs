@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, FileType, Metadata, Permissions};
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -28,13 +29,18 @@ const ATTRIBUTE: usize = 64 << 10;
 /// Identifies an inode for as long as it exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct InodeId {
-    device: u64,
     pub(crate) number: u64,
+    device: u64,
 }
 
 impl InodeId {
     pub(crate) fn of(metadata: &Metadata) -> Self {
         Self { device: metadata.dev(), number: metadata.ino() }
+    }
+
+    /// Returns the ids that have this number, on any device.
+    pub(crate) fn with_number(number: u64) -> RangeInclusive<Self> {
+        Self { number, device: 0 }..=Self { number, device: u64::MAX }
     }
 }
 
@@ -104,6 +110,16 @@ impl Inode {
         Ok(file)
     }
 
+    /// Opens the file for reads that leave nothing in the page cache. Their buffers must be aligned to a page.
+    pub(crate) fn open_to_read_uncached(&self) -> io::Result<File> {
+        self.open(OFlags::RDONLY | OFlags::DIRECT)
+    }
+
+    /// Returns the target of a symbolic link.
+    pub(crate) fn target(&self) -> io::Result<PathBuf> {
+        Ok(OsStr::from_bytes(rustix::fs::readlinkat(&self.handle, "", Vec::new())?.as_bytes()).into())
+    }
+
     pub(crate) fn open_to_write(&self) -> io::Result<File> {
         self.open(OFlags::WRONLY)
     }
@@ -144,7 +160,7 @@ impl Inode {
     pub(crate) fn replicate(&self, path: &Path) -> io::Result<()> {
         let metadata = self.metadata()?;
         if self.kind.is_symlink() {
-            rustix::fs::symlink(rustix::fs::readlinkat(&self.handle, "", Vec::new())?, path)?;
+            rustix::fs::symlink(self.target()?, path)?;
         } else if self.kind.is_dir() {
             fs::create_dir(path)?;
         } else {
@@ -155,19 +171,25 @@ impl Inode {
         if self.kind.is_symlink() {
             return Ok(());
         }
-        self.copy_attributes(path)?;
+        for (name, value) in self.extended_attributes()? {
+            rustix::fs::lsetxattr(path, name, &value, XattrFlags::empty())?;
+        }
         fs::set_permissions(path, metadata.permissions())
     }
 
-    fn copy_attributes(&self, path: &Path) -> io::Result<()> {
+    /// Returns the names and values of the extended attributes that users can set.
+    pub(crate) fn extended_attributes(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let mut attributes = Vec::new();
         let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
         // Fails if the file system does not support extended attributes.
         let length = rustix::fs::listxattr(self.link(), &mut names[..]).unwrap_or(0);
         for name in names[..length].split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
-            let length = rustix::fs::getxattr(self.link(), name, &mut value[..])?;
-            rustix::fs::lsetxattr(path, name, &value[..length], XattrFlags::empty())?;
+            match rustix::fs::getxattr(self.link(), name, &mut value[..]) {
+                Err(Errno::NODATA) => {} // The peer has just removed it.
+                length => attributes.push((name.to_vec(), value[..length?].to_vec())),
+            }
         }
-        Ok(())
+        Ok(attributes)
     }
 }
 

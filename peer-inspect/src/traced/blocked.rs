@@ -1,0 +1,67 @@
+//! Finds the source location of a system call in which a thread of another process is blocked.
+
+use std::fmt;
+
+use peer_base::diag::place;
+use peer_base::diag::stack_frame::{StackFrame, released_package};
+
+use super::names::Lines;
+use super::sample::{self, Sample};
+use super::unwind;
+use crate::os::Inspected;
+use crate::os::stack_copy::ProcessCopy;
+
+/// The maximum number of bytes that are copied from the stack.
+const STACK: usize = 64 << 10;
+/// The crates that only pass a system call on.
+const WRAPPERS: [&str; 6] = ["fs-err", "libc", "memmap2", "nix", "rustix", "tokio"];
+
+/// A copy of the stack of a blocked thread. It is cheap to take, and can be symbolized after the process has ended.
+pub struct BlockedStack(Option<ProcessCopy>);
+
+impl fmt::Debug for BlockedStack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BlockedStack").field("is_copied", &self.0.is_some()).finish_non_exhaustive()
+    }
+}
+
+impl BlockedStack {
+    /// Copies the stack of the thread `tid`, without stopping or tracing it.
+    pub fn take(tid: u32) -> Self {
+        Self(copy(tid))
+    }
+
+    /// Describes where a dependency has made the call, if one has, and where the user's code is. Returns `None` without
+    /// debug information.
+    pub fn path(&self) -> Option<String> {
+        let frames = unwind::threads(&Sample::of_blocked(self.0.as_ref()?).ok()?, Lines::All).pop()?.frames;
+        let library = frames.iter().take_while(|frame| !frame.is_of_user()).find_map(in_dependency);
+        match (library, place::path(&frames)) {
+            (Some(library), Some(user)) => Some(format!("at {library}\n  called {user}")),
+            (Some(library), None) => Some(format!("at {library}")),
+            (None, user) => user,
+        }
+    }
+}
+
+fn copy(tid: u32) -> Option<ProcessCopy> {
+    let process = Inspected(tid);
+    let (mut thread, maps) = (sample::read_blocked(&process.memory().ok()?, tid, STACK)?, process.mappings().ok()?);
+    thread.trim(&maps);
+    thread.stack.shrink_to_fit();
+    let maps = maps.split_inclusive('\n').filter(|line| line.contains(" r-xp ")).collect();
+    Some(ProcessCopy {
+        threads: vec![thread],
+        maps,
+        executable: process.executable_name().ok()?,
+        status: String::new(),
+    })
+}
+
+/// Returns the location of a frame in a downloaded crate, such as `redb-4.1.0/src/db.rs:7:5`.
+fn in_dependency(frame: &StackFrame) -> Option<&str> {
+    let location = frame.location.as_deref()?;
+    let mut folders = location.match_indices("/src/").map(|(at, _)| &location[..at]);
+    let package = folders.find(|folder| released_package(folder).is_some_and(|name| !WRAPPERS.contains(&name)))?;
+    Some(&location[package.rfind('/').map_or(0, |at| at + 1)..])
+}

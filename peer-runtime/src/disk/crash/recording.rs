@@ -1,0 +1,34 @@
+//! What a disk records during the workload of an exploration.
+
+use std::path::PathBuf;
+
+use peer_inspect::BlockedStack;
+
+use super::snapshot::Snapshot;
+
+pub(crate) struct Recording {
+    /// A point for each recorded sync, and a last one for the end of the workload.
+    pub(crate) points: Vec<CrashPoint>,
+    /// The number of all syncs, including those that came after the recording had reached its memory limit.
+    pub(crate) syncs: usize,
+    /// A file that the node has synced outside its directory.
+    pub(crate) synced_outside: Option<PathBuf>,
+    /// A file that the node writes with `O_SYNC` or a similar flag.
+    pub(crate) exempt: Option<PathBuf>,
+}
+
+/// A moment at which the power could fail.
+pub(crate) struct CrashPoint {
+    pub(crate) snapshot: Snapshot,
+    /// The length of the log of acknowledgements at that moment, in bytes.
+    pub(crate) log_length: u64,
+    /// The sync that is about to complete, or `None` at the end of the workload.
+    pub(crate) sync: Option<SyncCall>,
+}
+
+pub(crate) struct SyncCall {
+    /// The name of the system call.
+    pub(crate) name: &'static str,
+    pub(crate) path: PathBuf,
+    pub(crate) stack: BlockedStack,
+}

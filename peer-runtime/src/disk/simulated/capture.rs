@@ -1,0 +1,112 @@
+//! Takes a snapshot of a disk, and tears the image by such a snapshot.
+//!
+//! The peer may keep writing during a snapshot, but none of its syncs can complete. So a real disk could hold any
+//! version of a page that the snapshot reads.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::image::Image;
+use super::live;
+use super::mirror::CAPACITY;
+use super::names::Names;
+use crate::disk::crash::{Account, Attributes, Kind, Loss, Recipe, Snapshot, Version, Versions};
+use crate::os::disk::{Inode, InodeId};
+
+/// How often the directory is listed in the search for two equal listings.
+const LISTINGS: usize = 20;
+
+type Tree = BTreeMap<PathBuf, Inode>;
+
+/// Makes a seeded part of the unsynced changes durable. No process of the peer may be running.
+pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
+    let (snapshot, inodes) = snapshot(image)?;
+    let losses = Recipe::Seeded(seed).losses(&snapshot);
+    if !losses.contains(&Loss::Names) {
+        image.commit(Image::sync_all_names)?;
+    }
+    for (file, inode) in inodes.iter().enumerate().filter(|(_, inode)| inode.kind.is_file()) {
+        image.contents.set(inode, Some(snapshot.content(file, &losses)));
+    }
+    Ok(Account::new(&snapshot, &losses))
+}
+
+/// Returns the snapshot, and the inode of each of its files.
+pub(super) fn snapshot(image: &mut Image) -> io::Result<(Snapshot, Vec<Inode>)> {
+    let durable = image.names.tree_before(image.journal.names());
+    // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename could lose a synced file.
+    let current = stable_tree(&image.names)?.unwrap_or_else(|| durable.clone());
+    let (mut positions, mut files) = (HashMap::new(), Vec::<(Inode, [Version; 2])>::new());
+    for (version, tree) in [durable, current].into_iter().enumerate() {
+        for (path, inode) in tree {
+            let position = *positions.entry(inode.id).or_insert(files.len());
+            if position == files.len() {
+                files.push((inode, Default::default()));
+            }
+            files[position].1[version].paths.push(image.names.relative(&path));
+        }
+    }
+    image.contents.prune(|inode| positions.contains_key(&inode.id));
+    read_contents(image, &mut files)?;
+    let files = files.into_iter().map(|(inode, [synced, written])| {
+        let depth = written.paths.first().or(synced.paths.first()).map_or(1, |path| path.components().count());
+        let attributes = attributes(&inode, &image.names.path, depth)?;
+        let mut versions = Versions::new(attributes, synced, written);
+        versions.has_range_sync = image.range_synced.contains(&inode.birth);
+        versions.dropped_pages = image.contents.dropped_pages(inode.id);
+        Ok((versions, inode))
+    });
+    files.collect::<io::Result<_>>().map(|(files, inodes)| (Snapshot { files }, inodes))
+}
+
+fn read_contents(image: &mut Image, files: &mut [(Inode, [Version; 2])]) -> io::Result<()> {
+    let (mut replaced, written_through) = (image.journal.durable_contents(), image.written_through());
+    let (may_have_moved, mut room) = (image.outside.may_have_moved_write_through(), CAPACITY);
+    for (inode, [synced, written]) in files.iter_mut().filter(|(inode, _)| inode.kind.is_file()) {
+        written.content = image.contents.written(inode, room)?;
+        room = room.saturating_sub(written.content.size());
+        let durable = replaced.remove(&inode.id).unwrap_or_else(|| image.contents.synced(inode.id).cloned());
+        let is_all_durable = written_through.contains(&inode.birth)
+            || (may_have_moved && durable.is_none())
+            || (synced.paths.is_empty() && !image.names.contains(inode.id) && image.is_import(inode)?);
+        synced.content = if is_all_durable { written.content.clone() } else { durable.unwrap_or_default() };
+    }
+    Ok(())
+}
+
+/// Lists the directory until two successive listings agree.
+fn stable_tree(names: &Names) -> io::Result<Option<Tree>> {
+    let mut tree = None::<Tree>;
+    for _ in 0..LISTINGS {
+        let listing = live::walk(&names.path)?;
+        let ids = listing.iter().map(|(path, metadata)| (path, InodeId::of(metadata)));
+        if tree.as_ref().is_some_and(|tree| tree.iter().map(|(path, inode)| (path, inode.id)).eq(ids)) {
+            return Ok(tree);
+        }
+        let opened = listing.into_iter().map(|(path, metadata)| match names.inode(InodeId::of(&metadata)) {
+            Some(known) => Ok(Some((path, known))),
+            None => Ok(Inode::at(&path)?.map(|inode| (path, inode))),
+        });
+        tree = opened.collect::<io::Result<_>>()?;
+    }
+    Ok(None)
+}
+
+/// `depth` is the number of components in the inode's path below `root`.
+fn attributes(inode: &Inode, root: &Path, depth: usize) -> io::Result<Attributes> {
+    let kind = match inode.kind {
+        kind if kind.is_file() => Kind::File,
+        kind if kind.is_dir() => Kind::Directory,
+        kind if kind.is_symlink() => {
+            // An absolute link into the directory becomes relative, so that it also works in a copy of the directory.
+            let target = inode.target()?;
+            let up = Path::new(".").join("../".repeat(depth - 1));
+            Kind::Symlink(target.strip_prefix(root).map_or_else(|_| target.clone(), |rest| up.join(rest)).into())
+        }
+        _ => Kind::Special,
+    };
+    let (metadata, extended) = (inode.metadata()?, inode.extended_attributes()?);
+    Ok(Attributes { kind, mode: metadata.mode(), user: metadata.uid(), group: metadata.gid(), extended })
+}

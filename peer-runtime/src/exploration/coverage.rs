@@ -1,0 +1,76 @@
+//! How much an exploration has checked.
+
+use std::fmt;
+use std::time::Duration;
+
+use peer_base::util::timeouts;
+
+use crate::disk::words::count;
+
+/// What a passed [`Exploration`](super::Exploration) has checked. `Display` gives the line that the test prints. Needs
+/// the feature `faults`.
+///
+/// ```no_run
+/// # fn example(coverage: peer::exploration::Coverage) {
+/// assert_eq!(coverage.skipped(), 0, "{coverage}");
+/// # }
+/// ```
+#[derive(Clone, Debug, Default)]
+pub struct Coverage {
+    pub(super) syncs: usize,
+    /// The syncs that came after the recording had reached its memory limit.
+    pub(super) unrecorded: usize,
+    /// The syncs that have more states than the plan takes from one sync.
+    pub(super) sampled: usize,
+    pub(super) planned: usize,
+    /// The states on which the check has run.
+    pub(super) checked: usize,
+    /// Those of them that the check did not look at.
+    pub(super) unused: usize,
+    pub(super) took: Duration,
+    /// `None` for a replay.
+    pub(super) seed: Option<u64>,
+}
+
+impl Coverage {
+    /// Returns how many syncs the workload has made in the node's directory.
+    pub fn syncs(&self) -> usize {
+        self.syncs
+    }
+
+    /// Returns how many crash states were checked.
+    pub fn checked(&self) -> usize {
+        self.checked - self.unused
+    }
+
+    /// Returns how many of the chosen crash states did not fit into the [`budget`](super::Exploration::budget), or were
+    /// not used by the check. A sync that came after the recording had used up its 1 GiB of memory counts as one state.
+    pub fn skipped(&self) -> usize {
+        self.planned - self.checked() + self.unrecorded
+    }
+
+    pub(super) fn progress(&self) -> String {
+        format!("checked {} of {}", self.checked, count(self.planned as u64, "crash state"))
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(seed) = self.seed else { return f.write_str("checked only the replayed crash state, which passed") };
+        let [states, syncs] = [count(self.checked() as u64, "crash state"), count(self.syncs as u64, "sync")];
+        write!(f, "checked {states} of {syncs} in {}, and skipped {}", timeouts::tenths(self.took), self.skipped())?;
+        if self.checked < self.planned {
+            f.write_str("; raise `budget` to check more")?;
+        }
+        if self.unused > 0 {
+            write!(f, "; the check did not look at {}", count(self.unused as u64, "state"))?;
+        }
+        if self.unrecorded > 0 {
+            write!(f, "; the last {} did not fit into memory", count(self.unrecorded as u64, "sync"))?;
+        }
+        if self.sampled > 0 {
+            write!(f, "; `states_per_sync` limited the choice at {}", count(self.sampled as u64, "sync"))?;
+        }
+        write!(f, " (seed {seed})")
+    }
+}

@@ -1,0 +1,79 @@
+//! The node that ran the workload, as the checks use it.
+
+use std::ffi::OsStr;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
+
+use peer_base::util::name::random_name;
+
+use crate::api::options::{EnvValue, StartOptions};
+use crate::resources;
+
+pub(super) struct Original {
+    options: StartOptions,
+    directory: PathBuf,
+    /// Whether two processes with the options could get in each other's way.
+    is_exclusive: bool,
+    /// Whether a check has started a process with exclusive options, so that checks must run one at a time.
+    is_serial: AtomicBool,
+}
+
+/// Keeps the directory of the original node under another name. A check that reaches for it by mistake would otherwise
+/// find all the data there, and pass.
+pub(super) struct Hidden {
+    directory: PathBuf,
+    aside: PathBuf,
+}
+
+impl Original {
+    /// `given` is the path of the node's directory as the test knows it, which may be a symbolic link.
+    pub(super) fn new(options: &StartOptions, given: &Path) -> io::Result<Self> {
+        let directory = given.canonicalize()?;
+        let is_exclusive = is_server(options) || mentions(options, given) || mentions(options, &directory);
+        // The crash state has the files already, unless the workload has deleted them.
+        let options = StartOptions { files: Vec::new(), ..options.clone() };
+        Ok(Self { options, directory, is_exclusive, is_serial: AtomicBool::new(false) })
+    }
+
+    pub(super) fn hide(&self) -> io::Result<Hidden> {
+        let aside = self.directory.with_file_name(random_name("workload"));
+        fs::rename(&self.directory, &aside).map(|()| Hidden { directory: self.directory.clone(), aside })
+    }
+
+    pub(super) fn is_serial(&self) -> bool {
+        self.is_serial.load(Ordering::Relaxed)
+    }
+
+    /// Returns the options that start the same program on the crash state in `state`. If they may name the original
+    /// directory, its path leads to `state` from now on.
+    pub(super) fn options_for(&self, state: &Path) -> io::Result<StartOptions> {
+        if !self.is_exclusive {
+            return Ok(StartOptions { network: None, ..self.options.clone() });
+        }
+        self.is_serial.store(true, Ordering::Relaxed);
+        if self.directory.is_symlink() {
+            fs::remove_file(&self.directory)?;
+        }
+        symlink(state, &self.directory).map(|()| self.options.clone())
+    }
+}
+
+impl Drop for Hidden {
+    fn drop(&mut self) {
+        // After an error, the files stay in the test's directory under their other name.
+        let _ = resources::remove(&self.directory).and_then(|()| fs::rename(&self.aside, &self.directory));
+    }
+}
+
+/// Whether the process may listen on a fixed address, or read a configuration file that names its directory.
+fn is_server(options: &StartOptions) -> bool {
+    options.ready.is_some() || options.exec.is_some() || options.is_erlang() || !options.ports.0.is_empty()
+}
+
+fn mentions(options: &StartOptions, directory: &Path) -> bool {
+    let has_it = |text: &OsStr| text.to_string_lossy().contains(&*directory.to_string_lossy());
+    options.program.iter().flat_map(|program| &program.args).chain(&options.args).any(|argument| has_it(argument))
+        || options.env.iter().any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
+}

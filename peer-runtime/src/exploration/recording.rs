@@ -1,0 +1,75 @@
+//! Runs the workload of an exploration while the node's disk records its crash points.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+use peer_base::util::name::random_name;
+use peer_node::diag::error::{Error, ErrorKind};
+
+use super::finding::{error, io_error};
+use crate::api::options::Crashes;
+use crate::api::verdict::{Observation, Verdict};
+use crate::disk::Device;
+use crate::disk::crash::Recording;
+use crate::disk::words::RANGE_SYNC;
+use crate::origin::Peer;
+use crate::scope;
+
+/// The name of the operation in the node's console.
+pub(super) const OPERATION: &str = "Exploration::run";
+
+/// A recording in progress. Dropping it discards the crash points.
+pub(super) struct Session<'a> {
+    node: &'a Peer,
+    device: Device,
+    /// The log of acknowledgements.
+    pub(super) log: PathBuf,
+}
+
+impl<'a> Session<'a> {
+    pub(super) async fn begin(node: &'a Peer) -> Result<Self, Error> {
+        let (device, log) = (node.disk().device(OPERATION)?.clone(), scope::priv_dir()?.join(random_name("acks")));
+        let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
+        let session = Self { node, device, log };
+        session.device.record(file).await.map_err(io_error("record the workload"))?;
+        Ok(session)
+    }
+
+    /// Kills the node. Returns its crash points and the log of acknowledgements.
+    pub(super) async fn finish(self) -> Result<(Recording, Vec<u8>), Error> {
+        let current = self.node.current();
+        current.kill(OPERATION).await;
+        if let Some(exit) =
+            current.life.unexpected_exit().filter(|it| it.verdict(false, Crashes::Fail) == Verdict::Fails)
+        {
+            exit.observations.add(Observation::Error);
+            return Err(error(ErrorKind::Returned, format!("during the workload, {exit}")));
+        }
+        let recording = self.device.finish_recording().await.map_err(io_error("record the workload"))?;
+        if recording.syncs == 0 {
+            let what = "the node made no sync in its directory during the workload, so there is no sync to crash at";
+            return Err(error(ErrorKind::Returned, what).hint(why_no_sync(&recording)));
+        }
+        Ok((recording, fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?))
+    }
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        self.device.cancel_recording();
+    }
+}
+
+fn why_no_sync(Recording { points, synced_outside, exempt, .. }: &Recording) -> String {
+    if let Some(path) = synced_outside {
+        format!("the node synced {path:?}; make it keep its data in its working directory")
+    } else if let Some(path) = points.last().and_then(|point| point.snapshot.range_synced()) {
+        format!("{path:?} was never synced: {RANGE_SYNC}")
+    } else if let Some(path) = exempt {
+        format!(
+            "the node writes {path:?} with `O_SYNC` or `O_DSYNC`, and such writes are no crash points; make it use `fsync`"
+        )
+    } else {
+        "make the workload wait for its writes, and turn on the store's durable commits".to_owned()
+    }
+}

@@ -1,0 +1,169 @@
+//! Checks the crash states of a recording in parallel, and turns the first failure into a report.
+
+use std::time::Duration;
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, Deadline};
+use peer_node::diag::error::{Error, ErrorKind};
+
+use super::checker::{self, Checked, Checker, Running};
+use super::coverage::Coverage;
+use super::finding::{Finding, describe, error, io_error};
+use super::plan::Plan;
+use super::saved::{self, SavedState};
+use super::shrink::shrink;
+use crate::disk::crash::{DiskState, Loss, Recording};
+use crate::origin::Adopter;
+use crate::resources;
+use crate::scope::Replayable;
+
+/// The directory in which the test keeps the files of the failing state.
+const DIRECTORY: &str = "crash-state";
+/// Shrinking may take half of the budget in addition to it, and at least this long.
+const LEAST_SHRINKING: Duration = Duration::from_secs(10);
+
+pub(super) struct Search<'a> {
+    pub(super) checker: Checker<'a>,
+    pub(super) recording: Recording,
+    /// The whole log of acknowledgements.
+    pub(super) log: Vec<u8>,
+    pub(super) ordinal: usize,
+    pub(super) settings: Settings,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    pub(super) seed: u64,
+    pub(super) budget: Duration,
+    pub(super) states_per_sync: usize,
+    pub(super) parallel: usize,
+}
+
+/// A crash state from which the recovery has failed.
+struct Bad {
+    point: usize,
+    losses: Vec<Loss>,
+    finding: Finding,
+}
+
+impl Search<'_> {
+    pub(super) async fn run(&self) -> Result<Coverage, Error> {
+        let (Recording { points, syncs, .. }, Settings { seed, states_per_sync, .. }) =
+            (&self.recording, self.settings);
+        let plan = Plan::new(&Vec::from_iter(points.iter().map(|point| &point.snapshot)), seed, states_per_sync);
+        let mut coverage = Coverage {
+            syncs: *syncs,
+            unrecorded: syncs + 1 - points.len(),
+            sampled: plan.sampled,
+            planned: plan.states.len(),
+            seed: Some(seed),
+            ..Coverage::default()
+        };
+        match self.find(&plan, &mut coverage).await? {
+            Some(bad) => Err(self.explain(bad, &coverage).await?),
+            None if plan.states[..coverage.checked].iter().all(|(point, _)| points[*point].sync.is_none()) => {
+                let what = "the budget ended before a crash state of any sync was checked";
+                Err(error(ErrorKind::Returned, what).hint("raise `budget`"))
+            }
+            None => Ok(coverage),
+        }
+    }
+
+    /// Returns the first state of the plan that fails within the budget.
+    async fn find(&self, plan: &Plan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
+        let (began, deadline) = (timeouts::now(), Deadline::of_user(self.settings.budget));
+        let (mut states, mut running, mut failed) =
+            (plan.states.iter().enumerate(), Vec::<Running<'_, _>>::new(), Vec::new());
+        loop {
+            // The first check runs alone. It shows whether the check works at all, and whether checks can overlap.
+            let width =
+                if coverage.checked == 0 || self.checker.original.is_serial() { 1 } else { self.settings.parallel };
+            let room =
+                if failed.is_empty() && !deadline.left().is_zero() { width.saturating_sub(running.len()) } else { 0 };
+            for (index, &(point, recipe)) in states.by_ref().take(room) {
+                let losses = recipe.losses(&self.recording.points[point].snapshot);
+                running.push(Box::pin(async move { (index, point, self.check(point, &losses).await, losses) }));
+            }
+            let Some((index, point, checked, losses)) = io_thread::next(&mut running).await else { break };
+            match checked? {
+                Checked::Failed(finding) => failed.push((index, Bad { point, losses, finding })),
+                Checked::Unused if index == 0 => {
+                    let what = "the check passed without looking at its crash state";
+                    return Err(error(ErrorKind::Returned, what).hint("recover the state with `state.start()`"));
+                }
+                Checked::Unused => coverage.unused += 1,
+                Checked::Passed => {}
+            }
+            (coverage.checked, coverage.took) = (coverage.checked + 1, timeouts::now() - began);
+            self.checker.test.progress().update(coverage.progress());
+        }
+        Ok(failed.into_iter().min_by_key(|(index, _)| *index).map(|(_, bad)| bad))
+    }
+
+    /// Shrinks a bad state, saves it, and checks it once more for the test's report.
+    async fn explain(&self, Bad { point, mut losses, mut finding }: Bad, coverage: &Coverage) -> Result<Error, Error> {
+        let progress = self.checker.test.progress();
+        // Save the state now, in case the test's time limit ends the shrinking.
+        self.save(point, &losses)?;
+        progress.announce(format!("{}, and one fails; shrinking it", coverage.progress()));
+        let deadline = Deadline::of_user(LEAST_SHRINKING.max(self.settings.budget / 2));
+        let fails = async |candidate: &[Loss]| {
+            if deadline.left().is_zero() {
+                return None;
+            }
+            progress.update("shrinking the crash state that fails".to_owned());
+            let Checked::Failed(again) = self.check(point, candidate).await.ok()? else { return Some(false) };
+            finding = again;
+            Some(true)
+        };
+        let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails).await.is_some();
+        let SavedState { description, disk, log, .. } = self.save(point, &losses)?;
+        let mut remarks = Vec::new();
+        match self.checker.in_test(disk, &log).await? {
+            Checked::Failed(again) => finding = again,
+            _ => remarks.push(
+                "the same state passed when it was checked again, so the failure depends on timing; if the checks share \
+                 a port or a file, set `parallel(1)`"
+                    .to_owned(),
+            ),
+        }
+        remarks.extend((!is_shrunk).then(|| "shrinking ran out of time, so fewer losses may also fail".to_owned()));
+        remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));
+        self.keep_files(self.state(point, &losses)).await?;
+        Ok(finding.report(&description, &remarks))
+    }
+
+    /// Adds a state to the bundle that the test leaves if it fails.
+    fn save(&self, point: usize, losses: &[Loss]) -> Result<SavedState, Error> {
+        let (test, log) = (&self.checker.test, self.log_at(point));
+        let saved = SavedState {
+            test: test.name().to_owned(),
+            ordinal: self.ordinal,
+            description: describe(&self.recording, point, losses, log),
+            log: log.to_vec(),
+            disk: self.state(point, losses),
+        };
+        test.attach(saved::FILE, saved.encode().map_err(|why| error(ErrorKind::Codec, why))?);
+        test.set_replayable(Replayable { variable: saved::VARIABLE, file: saved::FILE, seed: self.settings.seed });
+        Ok(saved)
+    }
+
+    /// Leaves the files of a state in the test's directory, as they are before any recovery.
+    async fn keep_files(&self, disk: DiskState) -> Result<(), Error> {
+        let test = &self.checker.test;
+        resources::remove(&test.make_dir(DIRECTORY)?).map_err(io_error("remove an earlier crash state"))?;
+        checker::write(test, disk, test.make_dir(DIRECTORY)?).await
+    }
+
+    async fn check(&self, point: usize, losses: &[Loss]) -> Result<Checked, Error> {
+        self.checker.apart(self.state(point, losses), self.log_at(point)).await
+    }
+
+    fn state(&self, point: usize, losses: &[Loss]) -> DiskState {
+        self.recording.points[point].snapshot.state(losses)
+    }
+
+    fn log_at(&self, point: usize) -> &[u8] {
+        &self.log[..self.log.len().min(self.recording.points[point].log_length as usize)]
+    }
+}

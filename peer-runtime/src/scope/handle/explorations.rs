@@ -1,0 +1,49 @@
+//! What the explorations of a test tell the harness.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use peer_base::util::mutex::Mutex;
+
+use super::Scope;
+use crate::scope::progress::Progress;
+
+/// A file of the bundle that reproduces a failure when an environment variable names it.
+#[derive(Clone, Copy)]
+pub(crate) struct Replayable {
+    pub(crate) variable: &'static str,
+    pub(crate) file: &'static str,
+    /// The seed of the search that found the failure.
+    pub(crate) seed: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Explorations {
+    begun: AtomicUsize,
+    progress: Progress,
+    replayable: Mutex<Option<Replayable>>,
+}
+
+impl Scope {
+    /// Counts one more exploration. Returns how many had begun before it.
+    pub(crate) fn count_exploration(&self) -> usize {
+        self.0.explorations.begun.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.0.explorations.progress
+    }
+
+    /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports contain.
+    pub(crate) fn conclude(&self, text: String) {
+        self.progress().announce(text.clone());
+        self.comment(text);
+    }
+
+    pub(crate) fn set_replayable(&self, replayable: Replayable) {
+        *self.0.explorations.replayable.lock() = Some(replayable);
+    }
+
+    pub(crate) fn replayable(&self) -> Option<Replayable> {
+        *self.0.explorations.replayable.lock()
+    }
+}

@@ -1,0 +1,55 @@
+//! Shows the progress of a long operation while its test is still running.
+
+use std::io::Write;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use peer_base::util::mutex::Mutex;
+use peer_node::node::extension::NOTE;
+
+/// The time between two printed lines.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) type Printer = dyn Fn(String) + Send + Sync;
+
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// The harness's way to print a line. A plain test has none.
+    printer: OnceLock<Weak<Printer>>,
+    /// The newest text, and when a line is next due.
+    current: Mutex<Option<(String, Instant)>>,
+}
+
+impl Progress {
+    pub(crate) fn print_with(&self, printer: &Arc<Printer>) {
+        self.printer.get_or_init(|| Arc::downgrade(printer));
+    }
+
+    /// Returns the text for the progress line of a terminal.
+    #[cfg(feature = "harness")]
+    pub(crate) fn text(&self) -> Option<String> {
+        Some(self.current.lock().as_ref()?.0.clone())
+    }
+
+    /// Replaces the text, and prints it if a line is due.
+    pub(crate) fn update(&self, text: String) {
+        let (now, mut current) = (Instant::now(), self.current.lock());
+        if current.take_if(|(_, due)| *due <= now).is_some() {
+            self.announce(text.clone());
+        }
+        *current = Some((text, current.as_ref().map_or(now + INTERVAL, |(_, due)| *due)));
+    }
+
+    pub(crate) fn finish(&self) {
+        *self.current.lock() = None;
+    }
+
+    /// Prints a line at once, even if the output of the test is captured.
+    pub(crate) fn announce(&self, text: String) {
+        match self.printer.get().and_then(Weak::upgrade) {
+            Some(print) => print(text),
+            // If standard error is closed, there is nowhere to show the line.
+            None => drop(std::io::stderr().write_all(format!("{NOTE}{text}\n").as_bytes())),
+        }
+    }
+}

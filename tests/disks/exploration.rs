@@ -1,0 +1,237 @@
+//! The exploration of crash points, on a small store with planted bugs.
+
+use std::cell::Cell;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+
+use peer::exploration::{Acks, Coverage, CrashState, Exploration};
+use peer::prelude::*;
+use support::{DEADLINE, driven, run, says};
+
+use crate::shell::{self, after, list};
+
+const PAGE: usize = 4096;
+
+/// Each commit writes three pages, and then its number into page 0.
+#[remote]
+fn commits(has_barrier: bool, acks: Acks<u8>) -> peer::Result {
+    let file = File::create("db")?;
+    file.set_len(10 * PAGE as u64).and(file.sync_all())?;
+    for n in 1..=3 {
+        file.write_all_at(&[n; 3 * PAGE], (3 * u64::from(n) - 2) * PAGE as u64)?;
+        if has_barrier {
+            file.sync_all()?;
+        }
+        file.write_all_at(&[n], 0)?;
+        file.sync_data()?;
+        acks.record(n);
+    }
+    Ok(())
+}
+
+/// Returns the number of commits. If the middle page of the second commit is missing, it fails in the given way.
+#[remote]
+fn recover(failure: String) -> peer::Result<u8> {
+    let bytes = fs::read("db").unwrap_or_default();
+    let count = bytes.first().copied().unwrap_or(0);
+    if count >= 2 && bytes[5 * PAGE] != 2 {
+        match &*failure {
+            "error" => Err("a page is missing")?,
+            "panic" => panic!("a page is missing"),
+            "thread" => drop(std::thread::spawn(|| panic!("a page is missing")).join()),
+            "crash" => std::process::abort(),
+            "hang" => loop {
+                std::thread::park();
+            },
+            _ => return Ok(0),
+        }
+    }
+    Ok(count)
+}
+
+async fn explore(
+    has_barrier: bool,
+    failure: &str,
+    configure: fn(Exploration) -> Exploration,
+) -> peer::Result<Coverage> {
+    let node = ct_peer!({ disk: true }).await?;
+    let workload = async |acks| Ok(node.call(commits, (has_barrier, acks)).await?);
+    let check = async |state: CrashState<u8>| {
+        let count = state.start().await?.call(recover, (failure.to_owned(),)).timeout(DEADLINE).await?;
+        assert!(matches!(count.checked_sub(state.acknowledged().len() as u8), Some(0 | 1)), "wrong count");
+        Ok(())
+    };
+    configure(Exploration::new(&node).seed(1)).run(workload, check).await
+}
+
+fn line_of(text: &str) -> String {
+    format!(
+        "exploration.rs:{}",
+        1 + include_str!("exploration.rs").lines().position(|line| line.contains(text)).unwrap()
+    )
+}
+
+#[peer_test]
+async fn a_correct_store_passes_in_all_states_and_the_checks_leave_nothing() -> peer::Result {
+    let coverage = explore(true, "panic", |it| it).await?;
+    // The creation has 3 states, each commit has 8 and 2, and the end has 1.
+    assert_eq!((coverage.syncs(), coverage.checked(), coverage.skipped()), (7, 34, 0));
+    let left: Vec<_> = fs::read_dir(priv_dir()?)?.collect();
+    assert!(left.len() <= 3, "{left:?}");
+    // Without torn states, the bug goes unnoticed.
+    says(explore(false, "panic", |it| it.states_per_sync(1)).await?, &["limited the choice at 4 syncs"]);
+    Ok(())
+}
+
+#[peer_test]
+async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
+    for (failure, told) in [
+        ("error", "a page is missing"),
+        ("panic", "a page is missing"),
+        ("thread", "panicked at tests/disks/exploration.rs"),
+        ("crash", "SIGABRT"),
+        ("loss", "wrong count"),
+    ] {
+        let error = explore(false, failure, |it| it).await.unwrap_err();
+        let sync = format!(r#"`fdatasync` of "db" at tests/disks/{}"#, line_of("sync_data"));
+        says(error, &["sync 3 of 4, with 1 acknowledgement", &sync, r#""db" lost page 5; kept pages 0, 4, 6"#, told]);
+    }
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn hangs() -> peer::Result {
+    explore(false, "hang", |it| it.check_timeout(Duration::from_secs(3))).await.map(drop)
+}
+
+#[peer_test]
+async fn a_hang_is_reported_with_its_line() {
+    run(&mut driven!("hangs")).failed().says(&["sync 3 of 4", "did not end within", &line_of("thread::park")]);
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn fails() -> peer::Result {
+    explore(std::env::var_os("FIXED").is_some(), "panic", |it| it).await.map(drop)
+}
+
+#[peer_test]
+async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Result {
+    let failed = run(driven!("fails").env("PEER_DUMP_DIR", priv_dir()?)).failed();
+    let replay = failed.stdout.lines().find_map(|line| line.trim().strip_prefix("replay: ")).unwrap();
+    // The workload does not run again, so its fix changes nothing.
+    run(support::command("sh").args(["-c", replay]).env("FIXED", "1").env("PEER_DUMP_DIR", priv_dir()?))
+        .failed()
+        .says(&["lost page 5;", "a page is missing", "replayed"]);
+    let saved = std::path::Path::new(replay.split(['=', ' ']).nth(1).unwrap().trim_matches('\''));
+    let bytes = fs::read(saved.with_file_name("files/crash-state/db"))?;
+    assert_eq!(Vec::from_iter(bytes.into_iter().step_by(PAGE)), [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]);
+    run(driven!("hangs").env("PEER_CRASH_STATE", saved)).failed().says(&["belongs to the test `exploration::fails`"]);
+    run(driven!("fails").env("FIXED", "1")).passed().says(&["checked 34 crash states of 7 syncs", "skipped 0"]);
+    Ok(())
+}
+
+/// Explores a script, which is acknowledged as a whole.
+async fn explore_script(script: &str, check: impl AsyncFn(CrashState<()>) -> peer::Result) -> peer::Result<Coverage> {
+    let shell = after("true").await;
+    let workload = async |acks: Acks<()>| {
+        shell::run(&shell, script).await;
+        acks.record(());
+        Ok(())
+    };
+    Exploration::new(&shell).run(workload, check).await
+}
+
+#[peer_test]
+async fn an_exploration_that_tests_nothing_fails() {
+    for (script, told) in [
+        ("put a 1", "made no sync"),
+        ("put ../a 1; sync ../a", "keep its data in its working directory"),
+        ("printf 1 | dd of=a oflag=sync", "O_SYNC"),
+        ("put a 1; sync a", "without looking at its crash state"),
+    ] {
+        says(explore_script(script, async |_| Ok(())).await.unwrap_err(), &[told]);
+    }
+    says(explore(true, "", |it| it.budget(Duration::ZERO)).await.unwrap_err(), &["raise `budget`"]);
+    says(explore(true, "", |it| it.parallel(0)).await.unwrap_err(), &["`parallel`"]);
+    says(explore_script("sync .", async |_| Err("no".into())).await.unwrap_err(), &["or the check is wrong"]);
+}
+
+#[peer_test]
+async fn a_missing_last_sync_is_found_at_the_end_of_the_workload() {
+    let check = async |state: CrashState<()>| {
+        assert!(state.directory().join("b").exists() || state.acknowledged().is_empty());
+        Ok(())
+    };
+    let error = explore_script("put a 1; sync a; mv a b", check).await.unwrap_err();
+    says(error, &["at the end of the workload", r#"lost the rename of "a" to "b""#]);
+}
+
+#[peer_test]
+async fn a_state_has_the_links_and_modes_of_its_files() -> peer::Result {
+    let script = "mkdir d e; put d/a 1; ln d/a b; ln -s $(pwd -P)/b d/l; chmod 750 d; sync";
+    let check = async |state: CrashState<()>| {
+        let shell = state.start().await?;
+        if !state.acknowledged().is_empty() {
+            shell::run(&shell, "put d/l 2; [ $(stat -c %a d) = 750 ]").await;
+            assert_eq!(list(state.directory()), "b=12 d(a=12 l->./../b) e()");
+        }
+        Ok(())
+    };
+    explore_script(script, check).await.map(drop)
+}
+
+#[peer_test]
+async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Result {
+    let shell = after("true").await;
+    shell.restart_with(shell.options().clone().env_var("DATA", shell.priv_dir()?)).await?;
+    let workload = async |acks: Acks<()>| {
+        shell::run(&shell, "put $DATA/a 1; sync a; put a 2; sync a").await;
+        acks.record(());
+        Ok(())
+    };
+    let check = async |state: CrashState<()>| {
+        shell::run(&state.start().await?, "[ $DATA -ef . ]; put $DATA/a 3").await;
+        Ok(())
+    };
+    assert!(Exploration::new(&shell).parallel(4).run(workload, check).await?.checked() > 4);
+    assert_eq!(list(&shell.priv_dir()?), "a=12");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_crash_that_the_check_ignores_is_a_finding() {
+    let check = async |state: CrashState<()>| {
+        state.start_with(StartOptions::new().program(("sh", ["-c", "[ -f a ] || kill -SEGV $$"]))).await?.gone().await;
+        Ok(())
+    };
+    says(explore_script("put a 1; sync a", check).await.unwrap_err(), &["SIGSEGV", r#"lost the creation of "a""#]);
+}
+
+#[peer_test]
+async fn a_failure_that_does_not_repeat_still_fails() {
+    let checks = Cell::new(0);
+    let check = async |state: CrashState<()>| {
+        assert!(state.directory().exists() && checks.replace(checks.get() + 1) != 1);
+        Ok(())
+    };
+    says(explore_script("put a 1; sync a", check).await.unwrap_err(), &["passed when it was checked again"]);
+}
+
+#[peer_test]
+async fn an_acknowledgement_during_its_sync_is_found() -> peer::Result {
+    let shell = after("put a 1").await;
+    let workload = async |acks: Acks<()>| {
+        shell.disk().hold_syncs().await?;
+        shell.input("sync a\n")?;
+        shell.disk().held().await?;
+        acks.record(());
+        Ok(shell.disk().step().await.map(drop)?)
+    };
+    let check = async |state: CrashState<()>| {
+        assert!(list(state.directory()) == "a=1" || state.acknowledged().is_empty());
+        Ok(())
+    };
+    says(Exploration::new(&shell).run(workload, check).await.unwrap_err(), &["sync 1 of 1, with 1 acknowledgement"]);
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! A sync saves only what was written before it began, and only if it completes.
+
+use std::path::Path;
+
+use peer::prelude::*;
+use support::says;
+
+use crate::shell::{after, attempt, run, survivors};
+
+/// A shell whose `sync` of `target` is held in the background.
+async fn holding(before: &str, target: &str) -> peer::Result<Peer> {
+    let shell = after(before).await;
+    shell.disk().hold_syncs().await?;
+    run(&shell, &format!("sync {target} 2>/dev/null &")).await;
+    shell.disk().held().await?;
+    Ok(shell)
+}
+
+#[peer_test]
+async fn changes_during_a_sync_are_not_saved() -> peer::Result {
+    // The last two columns are what survives if the sync completes, and if it does not.
+    for (before, target, during, completed, unfinished) in [
+        ("put a 1", "a", "put a 2", "a=1", ""),
+        ("put a 1; sync a; put a 2", "a", ": >a", "a=12", "a=1"),
+        ("put a 1", "a", "mv a b", "a=1", ""),
+        ("put a 1", "a", "rm a", "a=1", ""),
+        ("put a 1; sync a; mv a b", ".", "mv b c; put d 2", "b=1", "a=1"),
+        ("put a 1; put b 2; sync a b; rm a", ".", "rm b", "b=2", "a=1 b=2"),
+        ("mkdir d; put d/a 1; sync d/a; rm -r d", ".", "mkdir d", "", "d(a=1)"),
+        ("mkdir d; put d/a 1", "-f .", "put d/a 2; put b 3", "d(a=1)", ""),
+        ("printf 1 | dd of=a oflag=sync; rm a", ".", "true", "", "a=1"),
+        ("put a 1; sync a; put a 2", "a", "printf 3 | dd of=b oflag=sync", "a=12 b=3", "a=1 b=3"),
+    ] {
+        for (completes, left) in [(true, completed), (false, unfinished)] {
+            let shell = holding(before, target).await?;
+            run(&shell, during).await;
+            if completes {
+                shell.disk().heal().await?;
+            }
+            assert_eq!(survivors(&shell).await, left, "{before}; sync {target} & {during}");
+        }
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_step_completes_exactly_one_sync() -> peer::Result {
+    let shell = after("true").await;
+    says(shell.disk().step().await.unwrap_err(), &["step", "`hold_syncs` was not called"]);
+    shell.disk().hold_syncs().await?;
+    shell.input("while :; do put a 1; sync a; done\n")?;
+    for _ in 0..100 {
+        assert_eq!(shell.disk().step().await?, Path::new("a"));
+    }
+    shell.disk().held().await?;
+    assert_eq!(survivors(&shell).await, format!("a={}", "1".repeat(100)));
+    Ok(())
+}
+
+#[peer_test]
+async fn a_step_completes_the_oldest_sync() -> peer::Result {
+    let shell = holding("put a 1", "a").await?;
+    run(&shell, "put a 2; mv a b; sync b &").await;
+    assert_eq!([shell.disk().step().await?, shell.disk().held().await?], ["a", "b"].map(Path::new));
+    assert_eq!(survivors(&shell).await, "a=1");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_sync_by_the_test_outlasts_a_held_sync() -> peer::Result {
+    let shell = holding("put a 1", "a").await?;
+    run(&shell, "put a 2").await;
+    shell.disk().sync().await?;
+    assert_eq!(survivors(&shell).await, "a=12");
+    Ok(())
+}
+
+/// Overwrites two pages of `a`, fails their sync, runs `script`, and syncs. Returns the first byte of each page after a
+/// power loss, and its report.
+async fn after_dropped_pages(script: &str) -> peer::Result<(String, String)> {
+    let page = "page() { printf $2 | dd of=a bs=4096 seek=$1 conv=notrunc; }";
+    let shell = after(&format!("{page}; page 0 o; page 1 o; page 2 o; sync a; page 0 x; page 1 x")).await;
+    shell.disk().fail_syncs_and_drop_pages().await?;
+    says(attempt(&shell, "sync a").await.unwrap_err(), &["Input/output error"]);
+    shell.disk().heal().await?;
+    shell.restart().await?;
+    run(&shell, &format!("{page}; [ $(head -c 1 a) = x ]; {script}; sync a")).await;
+    let loss = shell.power_off().await?.to_string();
+    Ok((std::fs::read_to_string(shell.priv_dir()?.join("a"))?.replace('\0', ""), loss))
+}
+
+#[peer_test]
+async fn a_later_sync_saves_a_dropped_page_only_if_it_was_written_again() -> peer::Result {
+    let (left, loss) = after_dropped_pages("page 2 n; sync").await?;
+    assert_eq!(left, "oon");
+    says(loss, &["a failed sync had dropped pages 0-1"]);
+    assert_eq!(after_dropped_pages("page 1 n").await?.0, "ono");
+    // Only the page cache shows that the same bytes were written again.
+    let sees_the_cache = attempt(&after("true").await, &format!("{} cachestat", crate::calls::script())).await.is_ok();
+    let expected = if sees_the_cache { "oxo" } else { "ooo" };
+    assert_eq!(after_dropped_pages("page 1 x").await?.0, expected);
+    Ok(())
+}
