@@ -88,7 +88,8 @@ async fn names(table: &mut Table) -> peer::Result {
         let [created, linked] = node.call(create_and_link, (files,)).timeout(UNLIMITED).await?;
         smaller[0] = Some(table.figure(format!("create and sync {files} files"), created, "ms", smaller[0]));
         smaller[1] = Some(table.figure(format!("one sync of {files} hard links"), linked, "ms", smaller[1]));
-        node.kill().await?;
+        // This fails if the disk has lost track of the node.
+        node.power_off().await?;
     }
     Ok(())
 }

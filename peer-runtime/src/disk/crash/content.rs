@@ -53,7 +53,10 @@ impl Content {
         if old[..count] == bytes[..count] {
             return false;
         }
-        self.store(number, &[&bytes[..count], &self.page(number)[count..]].concat());
+        match count {
+            PAGE_BYTES => self.store(number, &bytes[..count]),
+            _ => self.store(number, &[&bytes[..count], &self.page(number)[count..]].concat()),
+        }
         true
     }
 

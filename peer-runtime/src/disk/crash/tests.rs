@@ -105,7 +105,19 @@ fn a_seed_gives_the_same_tear_in_every_release() {
     let snapshot = Snapshot { files };
     let text: String =
         (1..5).map(|seed| Account::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string()).collect();
-    let pinned = r#"PINNED"#;
+    let pinned = r#"
+  "db" lost pages 0, 4-5; kept pages 1-3, 6-7; kept its truncation from 40000 to 30000 bytes
+  "log" lost pages 1-4; kept page 0; lost its growth from 1 to 20000 bytes
+  kept the rename of "new" to "log"
+  "db" lost page 5; kept pages 0-4, 6-7; lost its truncation from 40000 to 30000 bytes
+  "new" lost pages 2-4; kept pages 0-1; kept its growth from 1 to 20000 bytes
+  lost the rename of "new" to "log"
+  "db" lost pages 0, 6-7; kept pages 1-5; lost its truncation from 40000 to 30000 bytes
+  "log" lost pages 0-1, 3-4; kept page 2; kept its growth from 1 to 20000 bytes
+  kept the rename of "new" to "log"
+  "db" lost pages 0-7; lost its truncation from 40000 to 30000 bytes
+  "log" lost pages 1-4; kept page 0; ends at byte 4096, in the middle of its growth from 1 to 20000 bytes
+  kept the rename of "new" to "log""#;
     assert!(text == pinned, "{text}");
 }
 

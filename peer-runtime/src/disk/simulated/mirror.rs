@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use crate::disk::crash::{Content, PAGE, PAGE_BYTES};
-use crate::os::disk::{Inode, PageCache, cache_purges, next_data};
+use crate::os::disk::{Inode, Mapping, PageCache, cache_purges, next_data};
 
 /// The maximum total size of the files on one disk, in bytes.
 pub(super) const CAPACITY: u64 = 2 << 30;
@@ -70,7 +70,9 @@ impl Mirror {
         let used = cache.zip(eviction).and_then(|(cache, it)| Some((it.used_pages(cache, pages)?, Some(it))));
         let (ranges, eviction) = used.unwrap_or((data, None));
         let purges = cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
-        let changed = read_cached(&mut self.content, &file, &ranges, room)?;
+        // Read-ahead would bring more evicted pages back with each call.
+        let mapping = eviction.as_ref().and_then(|_| Mapping::new(&file, metadata.len()));
+        let changed = read_cached(&mut self.content, &file, mapping, &ranges, room)?;
         // Another thread may have truncated the file meanwhile.
         self.content.set_length(metadata.len().min(inode.metadata()?.len()));
         let current = self.content.clone();
@@ -126,7 +128,7 @@ pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
     let (mut content, file) = (older.clone(), inode.open_to_read()?);
     content.set_length(older.length().min(inode.metadata()?.len()));
     let data = clear_holes(&mut content, &file)?;
-    read_cached(&mut content, &file, &data, CAPACITY)?;
+    read_cached(&mut content, &file, None, &data, CAPACITY)?;
     Ok(content)
 }
 
@@ -143,13 +145,21 @@ fn clear_holes(content: &mut Content, file: &File) -> io::Result<Vec<Range<u64>>
 }
 
 /// Copies ranges of pages. Returns how many pages have changed.
-fn read_cached(content: &mut Content, file: &File, ranges: &[Range<u64>], room: u64) -> io::Result<u64> {
+fn read_cached(
+    content: &mut Content,
+    file: &File,
+    mapping: Option<Mapping>,
+    ranges: &[Range<u64>],
+    room: u64,
+) -> io::Result<u64> {
     let (mut buffer, mut changed) = (vec![0; BLOCK as usize * PAGE_BYTES], 0);
     for block in blocks(ranges, BLOCK) {
+        let (bytes, offset) = (&mut buffer[..size(&block)], block.start * PAGE);
         for _ in 0..READS {
             // After a concurrent truncation the read is short. The copy keeps its other bytes until it gets the new length.
-            let length = file.read_at(&mut buffer[..size(&block)], block.start * PAGE)?;
-            match store(content, block.start, &buffer[..length]) {
+            let mapped = mapping.as_ref().and_then(|mapping| mapping.read_at(bytes, offset));
+            let length = mapped.map_or_else(|| file.read_at(bytes, offset), Ok)?;
+            match store(content, block.start, &bytes[..length]) {
                 0 => break,
                 count => changed += count,
             }

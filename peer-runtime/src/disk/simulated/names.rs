@@ -217,7 +217,7 @@ impl<'a> Update<'a> {
     fn read_name(&mut self, directory: &Inode, name: &OsStr) -> io::Result<bool> {
         let inode = directory.child(name)?;
         // An inode that is already in the image may still have an outdated durable name, so it must be settled again.
-        let known = inode.clone().filter(|inode| self.names.contains(inode.id));
+        let known = inode.as_ref().and_then(|inode| self.names.inode(inode.id));
         if self.assign(directory, name, inode.as_ref()) {
             known.into_iter().for_each(|inode| self.unsettle(inode));
         }
@@ -235,6 +235,7 @@ impl<'a> Update<'a> {
             return false;
         }
         let before = displaced.and_then(|id| self.names.inode(id));
+        let directory = self.record(directory).inode.clone();
         self.edits.push(NameEdit { directory: directory.clone(), name: name.to_owned(), before });
         // The entry may now differ from the real one, so the next sync of the directory must read it.
         self.names.finder.mark_changed(directory.id, name);

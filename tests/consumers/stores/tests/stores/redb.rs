@@ -13,7 +13,7 @@ macro_rules! adapter {
 
             const ROWS: TableDefinition<u32, &[u8]> = TableDefinition::new("rows");
             /// Later commits overwrite the rows of earlier ones, so that pages are reused.
-            const KEYS: u32 = 20;
+            const KEYS: u32 = 100;
 
             #[remote]
             fn commit_rows(commits: u32, acks: Acks<u32>) -> peer::Result {
@@ -57,7 +57,7 @@ adapter!(new, redb5);
 
 #[peer_test(nodes = 1, disks)]
 async fn redb_4_1_0_does_not_survive_a_lost_growth(nodes: Nodes) {
-    assert_reports(old::explore(&nodes[0], 30).await.unwrap_err(), &["at redb-4.1.0/src/", "lost its growth"]);
+    assert_reports(old::explore(&nodes[0], 100).await.unwrap_err(), &["at redb-4.1.0/src/", "lost its growth"]);
 }
 
 #[peer_test(nodes = 1, disks, timetrap = "25m")]

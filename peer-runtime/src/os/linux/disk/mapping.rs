@@ -1,0 +1,44 @@
+//! Reads a file without starting the kernel's read-ahead.
+//!
+//! `read` continues the read-ahead of any other reader when it meets one of that reader's pages, even after
+//! `POSIX_FADV_RANDOM`. A mapping with `MADV_RANDOM` does not.
+
+use std::ffi::c_void;
+use std::fs::File;
+use std::os::fd::AsRawFd;
+
+pub(crate) struct Mapping {
+    start: *mut c_void,
+    length: usize,
+}
+
+impl Mapping {
+    pub(crate) fn new(file: &File, length: u64) -> Option<Self> {
+        let length = usize::try_from(length).ok()?;
+        // SAFETY: the kernel chooses a free address, and `madvise` affects only the new mapping.
+        unsafe {
+            let start =
+                libc::mmap(std::ptr::null_mut(), length, libc::PROT_READ, libc::MAP_SHARED, file.as_raw_fd(), 0);
+            let mapping = (start != libc::MAP_FAILED).then(|| Self { start, length })?;
+            (libc::madvise(start, length, libc::MADV_RANDOM) == 0).then_some(mapping)
+        }
+    }
+
+    /// Returns how many bytes were read, which is less than requested only at the end of the mapping. Returns `None` if
+    /// the file was truncated, or if a container forbids the system call.
+    pub(crate) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Option<usize> {
+        let count = buffer.len().min(self.length.checked_sub(offset as usize)?);
+        let to = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: count };
+        let from = libc::iovec { iov_base: self.start.wrapping_byte_add(offset as usize), iov_len: count };
+        // SAFETY: `buffer` has room for `count` bytes. The kernel does the copy, so a truncation causes no SIGBUS.
+        let read = unsafe { libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0) };
+        (read == count.cast_signed()).then_some(count)
+    }
+}
+
+impl Drop for Mapping {
+    fn drop(&mut self) {
+        // SAFETY: this value owns the mapping, and no reference points into it.
+        unsafe { libc::munmap(self.start, self.length) };
+    }
+}
