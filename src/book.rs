@@ -33,6 +33,7 @@ pages! {
 #[cfg(feature = "faults")]
 pages! {
     disks: "disks.md"
+    exploration: "exploration.md"
     histories: "histories.md"
     nemesis: "nemesis.md"
     network: "network.md"

@@ -81,7 +81,7 @@
 //! | `harness` (default) | the parallel harness [`main!`]; includes `test` |
 //! | `stacks` (default) | the source line at which a node hangs or crashes; includes `harness` |
 //! | `junit` | the flag `--junit PATH` of [`main!`]; includes `harness` |
-//! | `faults` | network faults, power loss, the nemesis and checked histories; includes `test` |
+//! | `faults` | network faults, power loss, crash-state exploration, the nemesis and checked histories; includes `test` |
 //! | `hosts` | nodes on other hosts, with the option [`on`](StartOptions::on) |
 //! | `erlang` | Erlang and Elixir nodes, and Rust nodes that Erlang starts |
 //! | `node` | nothing; with `default-features = false`, it marks the dependency of a server. Prefer the crate `peer-node` |
