@@ -110,6 +110,18 @@ static void evict(int fd) {
     assert(posix_fadvise(fd, 0, 128 * 4096, POSIX_FADV_DONTNEED) == 0);
 }
 
+// Overwrites the last 64 pages. Truncating one of them while a pipe holds another can remove all from the page cache.
+static void truncate_spliced(int fd) {
+    static char pages[64 * 4096];
+    int ends[2];
+    off_t length = lseek(fd, 0, SEEK_END);
+    loff_t start = length - sizeof pages;
+    assert(pwrite(fd, memset(pages, 'x', sizeof pages), sizeof pages, start) == sizeof pages);
+    assert(sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) == 0);
+    assert(pipe(ends) == 0 && splice(fd, &start, ends[1], NULL, 4096, 0) == 4096);
+    assert(ftruncate(fd, length - 4096) == 0 && pwrite(fd, pages, 4096, length - 4096) == 4096);
+}
+
 static int has_cachestat_on_ext4(int fd) {
     struct statfs system;
     uint64_t range[2] = {0}, counts[5];
@@ -150,6 +162,7 @@ int main(int count, char **arguments) {
     else if (is("aio_write")) submit(fd, IOCB_CMD_PWRITE, 0);
     else if (is("sync_file_range")) assert(sync_file_range(put(fd), 0, 0, SYNC_FILE_RANGE_WRITE) == 0);
     else if (is("F_SETFL")) put_direct(fd);
+    else if (is("spliced")) truncate_spliced(fd);
     else if (is("DONTNEED")) evict(fd);
     else if (is("cachestat")) return !has_cachestat_on_ext4(fd);
     else if (is("timer")) sync_under_a_timer(fd);

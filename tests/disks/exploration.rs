@@ -1,8 +1,9 @@
 //! The exploration of crash points, on a small store with planted bugs.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
 use peer::exploration::{Acks, Coverage, CrashState, Exploration};
 use peer::prelude::*;
@@ -61,7 +62,7 @@ async fn explore(
         assert!(matches!(count.checked_sub(state.acknowledged().len() as u8), Some(0 | 1)), "wrong count");
         Ok(())
     };
-    configure(Exploration::new(&node).seed(1)).run(workload, check).await
+    configure(Exploration::new(&node).seed(1).budget(DEADLINE).check_timeout(DEADLINE)).run(workload, check).await
 }
 
 fn line_of(text: &str) -> String {
@@ -101,7 +102,7 @@ async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn hangs() -> peer::Result {
-    explore(false, "hang", |it| it.check_timeout(Duration::from_secs(3))).await.map(drop)
+    explore(false, "hang", |it| it.check_timeout(Duration::from_secs(5))).await.map(drop)
 }
 
 #[peer_test]
@@ -152,6 +153,11 @@ async fn an_exploration_that_tests_nothing_fails() {
     ] {
         says(explore_script(script, async |_| Ok(())).await.unwrap_err(), &[told]);
     }
+    let only_at_the_end = async |state: CrashState<()>| {
+        assert!(state.acknowledged().is_empty() || state.directory().exists());
+        Ok(())
+    };
+    says(explore_script("sync .", only_at_the_end).await.unwrap_err(), &["no crash state of any sync"]);
     says(explore(true, "", |it| it.budget(Duration::ZERO)).await.unwrap_err(), &["raise `budget`"]);
     says(explore(true, "", |it| it.parallel(0)).await.unwrap_err(), &["`parallel`"]);
     says(explore_script("sync .", async |_| Err("no".into())).await.unwrap_err(), &["or the check is wrong"]);
@@ -234,4 +240,49 @@ async fn an_acknowledgement_during_its_sync_is_found() -> peer::Result {
     };
     says(Exploration::new(&shell).run(workload, check).await.unwrap_err(), &["sync 1 of 1, with 1 acknowledgement"]);
     Ok(())
+}
+
+#[peer_test]
+async fn a_file_that_was_truncated_and_written_again_can_be_empty() -> peer::Result {
+    for (write, states) in [("printf 2 >a", &["a=", "a=\0", "a=11", "a=2"][..]), ("printf 2 1<>a", &["a=11", "a=21"])] {
+        let (shell, seen) = (after("put a 0; sync a; printf 11 >a; sync a").await, RefCell::new(BTreeSet::new()));
+        let workload = async |acks: Acks<()>| {
+            shell::run(&shell, &format!("{write}; sync a")).await;
+            acks.record(());
+            Ok(())
+        };
+        let check = async |state: CrashState<()>| {
+            seen.borrow_mut().insert(list(state.directory()));
+            assert!(state.acknowledged().is_empty() || list(state.directory()) == states[states.len() - 1]);
+            Ok(())
+        };
+        Exploration::new(&shell).run(workload, check).await?;
+        assert_eq!(Vec::from_iter(seen.take()), states);
+    }
+    Ok(())
+}
+
+/// Writes a counter to the start and then to the end of a file with `O_DSYNC`, while another thread syncs.
+#[remote]
+fn count_synchronously(acks: Acks<u64>) -> peer::Result {
+    fs::write("db", vec![0; 400_008])?;
+    let file = File::options().write(true).custom_flags(libc::O_DSYNC).open("db")?;
+    let syncs = std::thread::spawn(|| (0..100).try_for_each(|_| File::open(".")?.sync_all()));
+    for n in (1_u64..).take_while(|_| !syncs.is_finished()) {
+        [0, 400_000].into_iter().try_for_each(|at| file.write_all_at(&n.to_le_bytes(), at))?;
+        acks.record(n);
+    }
+    Ok(syncs.join().unwrap().and(file.sync_all())?)
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn synchronous_writes_keep_their_order(nodes: Nodes) -> peer::Result {
+    let workload = async |acks| Ok(nodes[0].call(count_synchronously, (acks,)).timeout(DEADLINE).await?);
+    let check = async |state: CrashState<u64>| {
+        let bytes = fs::read(state.directory().join("db"))?;
+        let [first, second] = [0, 400_000].map(|at| u64::from_le_bytes(*bytes[at..].first_chunk().unwrap()));
+        assert!(first >= second && second >= state.acknowledged().len() as u64, "{first} and {second}");
+        Ok(())
+    };
+    Exploration::new(&nodes[0]).run(workload, check).await.map(drop)
 }

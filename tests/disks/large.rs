@@ -34,6 +34,7 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
         WRITE,
         "put a 1",
         "../calls MS_ASYNC",
+        "../calls spliced",
         "../calls F_SETFL || true",
         &format!("{WRITE} oflag=direct || true"),
         &format!("{WRITE}; ../calls DONTNEED"),

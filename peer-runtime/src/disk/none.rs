@@ -78,6 +78,10 @@ impl Device {
         match *self {}
     }
 
+    pub(crate) async fn heal_io(&self) -> io::Result<()> {
+        match *self {}
+    }
+
     pub(crate) async fn sync(&self) -> io::Result<()> {
         match *self {}
     }

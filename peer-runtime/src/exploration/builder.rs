@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use super::acks::{self, Acks};
 use super::checker::{Check, Checked, Checker};
 use super::coverage::Coverage;
-use super::finding::{error, io_error};
+use super::finding::{error, io_error, unused_state};
 use super::original::{Hidden, Original};
 use super::recording::{OPERATION, Session};
 use super::saved::SavedState;
@@ -112,6 +112,9 @@ impl Exploration {
     }
 
     /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an upper limit.
+    ///
+    /// With 1, [`CrashState::start`] makes the path of the node's directory lead to the state. A store that saves
+    /// absolute paths in its files needs that.
     pub fn parallel(mut self, checks: usize) -> Self {
         self.settings.parallel = checks;
         self
@@ -126,7 +129,7 @@ impl Exploration {
     /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints how many states were checked.
     ///
     /// The checks run concurrently on the calling task, so they should not block its thread. The peers, ports and files
-    /// of a check end with it.
+    /// of a check end with it. Only the peers of the reported failure run until the test ends, for its report.
     ///
     /// # Errors
     /// - A recovery failed: the check returned an error, panicked or exceeded its time-out, or one of its peers crashed
@@ -205,16 +208,19 @@ impl Run {
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
         self.node.current().kill(OPERATION).await;
         let (checker, _hidden) = self.checker(check)?;
-        match checker.in_test(saved.disk, &saved.log).await? {
-            Checked::Failed(finding) => {
-                Err(finding.report(&saved.description, &["this run replayed a saved state".into()]))
-            }
-            _ => Ok(Coverage { planned: 1, checked: 1, ..Coverage::default() }),
+        let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
+            Checked::Passed => return Ok(Coverage { planned: 1, checked: 1, ..Coverage::default() }),
+            Checked::Unused => return Err(unused_state()),
+            Checked::Failed(finding) => finding,
+        };
+        if let Ok(Checked::Failed(again)) = checker.in_test(saved.disk, &saved.log).await {
+            finding = again;
         }
+        Err(finding.report(&saved.description, &["this run replayed a saved state".into()]))
     }
 
     fn checker<'a>(&self, check: Check<'a>) -> Result<(Checker<'a>, Hidden), Error> {
-        let original = Original::new(self.node.options(), &self.node.priv_dir()?)
+        let original = Original::new(self.node.options(), &self.node.priv_dir()?, self.settings.parallel == 1)
             .map_err(io_error("find the node's directory"))?;
         let hidden = original.hide().map_err(io_error("move the node's directory aside"))?;
         Ok((Checker { test: self.test.clone(), original: Arc::new(original), check, timeout: self.timeout }, hidden))

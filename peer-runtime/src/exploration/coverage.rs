@@ -18,7 +18,7 @@ use crate::disk::words::count;
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(super) syncs: usize,
-    /// The syncs that came after the recording had reached its memory limit.
+    /// The syncs that could not be recorded.
     pub(super) unrecorded: usize,
     /// The syncs that have more states than the plan takes from one sync.
     pub(super) sampled: usize,
@@ -27,6 +27,8 @@ pub struct Coverage {
     pub(super) checked: usize,
     /// Those of them that the check did not look at.
     pub(super) unused: usize,
+    /// Whether the check has looked at a state of a sync, and not only at the end of the workload.
+    pub(super) has_sync: bool,
     pub(super) took: Duration,
     /// `None` for a replay.
     pub(super) seed: Option<u64>,
@@ -44,7 +46,7 @@ impl Coverage {
     }
 
     /// Returns how many of the chosen crash states did not fit into the [`budget`](super::Exploration::budget), or were
-    /// not used by the check. A sync that came after the recording had used up its 1 GiB of memory counts as one state.
+    /// not used by the check. A sync that could not be recorded counts as one state.
     pub fn skipped(&self) -> usize {
         self.planned - self.checked() + self.unrecorded
     }
@@ -66,7 +68,7 @@ impl fmt::Display for Coverage {
             write!(f, "; the check did not look at {}", count(self.unused as u64, "state"))?;
         }
         if self.unrecorded > 0 {
-            write!(f, "; the last {} did not fit into memory", count(self.unrecorded as u64, "sync"))?;
+            write!(f, "; {} could not be recorded", count(self.unrecorded as u64, "sync"))?;
         }
         if self.sampled > 0 {
             write!(f, "; `states_per_sync` limited the choice at {}", count(self.sampled as u64, "sync"))?;

@@ -22,6 +22,11 @@ pub(super) fn io_error(doing: &str) -> impl FnOnce(std::io::Error) -> Error {
     move |why| error(ErrorKind::Io, format!("cannot {doing}: {why}"))
 }
 
+pub(super) fn unused_state() -> Error {
+    error(ErrorKind::Returned, "the check passed without looking at its crash state")
+        .hint("recover the state with `state.start()`")
+}
+
 pub(super) enum Finding {
     Returned(Failure),
     CheckPanicked { message: String, location: Option<String> },
@@ -31,16 +36,19 @@ pub(super) enum Finding {
 }
 
 impl Finding {
-    /// Builds the error of an exploration. `state` describes the crash state, and `remarks` follow the finding.
-    pub(super) fn report(&self, state: &str, remarks: &[String]) -> Error {
-        // After a time-out, the test's report says where the recovering node waits.
-        let is_timeout = match self {
+    pub(super) fn is_timeout(&self) -> bool {
+        match self {
             Self::Returned(failure) => failure.error().downcast_ref().is_some_and(Error::is_timeout),
             finding => matches!(finding, Self::Hung(_)),
-        };
+        }
+    }
+
+    /// Builds the error of an exploration. `state` describes the crash state, and `remarks` follow the finding.
+    pub(super) fn report(&self, state: &str, remarks: &[String]) -> Error {
         let text =
             [&[format!("recovery fails after {state}"), self.to_string().replace('\n', "\n  ")], remarks].concat();
-        error(if is_timeout { ErrorKind::Timeout } else { ErrorKind::Returned }, text.join("\n"))
+        // After a time-out, the test's report says where the recovering node waits.
+        error(if self.is_timeout() { ErrorKind::Timeout } else { ErrorKind::Returned }, text.join("\n"))
     }
 }
 
@@ -64,9 +72,8 @@ pub(super) fn describe(recording: &Recording, index: usize, losses: &[Loss], log
     let point = &recording.points[index];
     let acknowledged = count(acks::records(log).count() as u64, "acknowledgement");
     let moment = match &point.sync {
-        Some(SyncCall { name, path, stack }) => format!(
-            "during sync {} of {}, with {acknowledged}\nthe sync is `{name}` of {path:?}{}",
-            index + 1,
+        Some(SyncCall { number, name, path, stack }) => format!(
+            "during sync {number} of {}, with {acknowledged}\nthe sync is `{name}` of {path:?}{}",
             recording.syncs,
             stack.path().map(|path| format!(" {path}")).unwrap_or_default(),
         ),
@@ -75,7 +82,8 @@ pub(super) fn describe(recording: &Recording, index: usize, losses: &[Loss], log
     let account = Account::new(&point.snapshot, losses);
     if losses.is_empty() && !point.snapshot.has_dropped_pages() {
         format!(
-            "a power loss {moment}\nthe disk lost nothing, so either a kill at that moment breaks the store, or the check is wrong"
+            "a power loss {moment}\nthe disk lost nothing, so the store probably does not survive a kill \
+             either, or the check is wrong"
         )
     } else {
         format!("a power loss {moment}\nthe unsynced changes, in pages of 4096 bytes:{account}")

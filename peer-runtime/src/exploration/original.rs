@@ -29,9 +29,9 @@ pub(super) struct Hidden {
 
 impl Original {
     /// `given` is the path of the node's directory as the test knows it, which may be a symbolic link.
-    pub(super) fn new(options: &StartOptions, given: &Path) -> io::Result<Self> {
+    pub(super) fn new(options: &StartOptions, given: &Path, is_serial: bool) -> io::Result<Self> {
         let directory = given.canonicalize()?;
-        let is_exclusive = is_server(options) || mentions(options, given) || mentions(options, &directory);
+        let is_exclusive = is_serial || is_server(options) || mentions(options, given) || mentions(options, &directory);
         // The crash state has the files already, unless the workload has deleted them.
         let options = StartOptions { files: Vec::new(), ..options.clone() };
         Ok(Self { options, directory, is_exclusive, is_serial: AtomicBool::new(false) })

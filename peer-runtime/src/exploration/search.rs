@@ -8,7 +8,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::checker::{self, Checked, Checker, Running};
 use super::coverage::Coverage;
-use super::finding::{Finding, describe, error, io_error};
+use super::finding::{Finding, describe, error, io_error, unused_state};
 use super::plan::Plan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
@@ -61,9 +61,8 @@ impl Search<'_> {
         };
         match self.find(&plan, &mut coverage).await? {
             Some(bad) => Err(self.explain(bad, &coverage).await?),
-            None if plan.states[..coverage.checked].iter().all(|(point, _)| points[*point].sync.is_none()) => {
-                let what = "the budget ended before a crash state of any sync was checked";
-                Err(error(ErrorKind::Returned, what).hint("raise `budget`"))
+            None if !coverage.has_sync => {
+                Err(error(ErrorKind::Returned, format!("no crash state of any sync was checked: {coverage}")))
             }
             None => Ok(coverage),
         }
@@ -87,12 +86,9 @@ impl Search<'_> {
             let Some((index, point, checked, losses)) = io_thread::next(&mut running).await else { break };
             match checked? {
                 Checked::Failed(finding) => failed.push((index, Bad { point, losses, finding })),
-                Checked::Unused if index == 0 => {
-                    let what = "the check passed without looking at its crash state";
-                    return Err(error(ErrorKind::Returned, what).hint("recover the state with `state.start()`"));
-                }
+                Checked::Unused if index == 0 => return Err(unused_state()),
                 Checked::Unused => coverage.unused += 1,
-                Checked::Passed => {}
+                Checked::Passed => coverage.has_sync |= self.recording.points[point].sync.is_some(),
             }
             (coverage.checked, coverage.took) = (coverage.checked + 1, timeouts::now() - began);
             self.checker.test.progress().update(coverage.progress());
@@ -113,14 +109,19 @@ impl Search<'_> {
             }
             progress.update("shrinking the crash state that fails".to_owned());
             let Checked::Failed(again) = self.check(point, candidate).await.ok()? else { return Some(false) };
+            // A time-out on a busy machine must not replace another finding.
+            if again.is_timeout() && !finding.is_timeout() {
+                return Some(false);
+            }
             finding = again;
             Some(true)
         };
         let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails).await.is_some();
         let SavedState { description, disk, log, .. } = self.save(point, &losses)?;
         let mut remarks = Vec::new();
-        match self.checker.in_test(disk, &log).await? {
-            Checked::Failed(again) => finding = again,
+        match self.checker.in_test(disk, &log).await {
+            Ok(Checked::Failed(again)) => finding = again,
+            Err(error) => remarks.push(error.to_string()),
             _ => remarks.push(
                 "the same state passed when it was checked again, so the failure depends on timing; if the checks share \
                  a port or a file, set `parallel(1)`"
@@ -129,7 +130,7 @@ impl Search<'_> {
         }
         remarks.extend((!is_shrunk).then(|| "shrinking ran out of time, so fewer losses may also fail".to_owned()));
         remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));
-        self.keep_files(self.state(point, &losses)).await?;
+        remarks.extend(self.keep_files(self.state(point, &losses)).await.err().map(|error| error.to_string()));
         Ok(finding.report(&description, &remarks))
     }
 

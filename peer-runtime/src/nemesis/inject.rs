@@ -145,7 +145,7 @@ async fn begin(action: Action, rank: u64, node: Peer, losses: Arc<Mutex<Option<L
 async fn end(action: Action, node: Peer) -> Result<(), Error> {
     match action {
         Action::Pause => node.resume().await,
-        Action::DelaySyncs(_) => node.disk().heal().await,
+        Action::DelaySyncs(_) => node.disk().heal_io().await,
         // The workload may already have restarted the node.
         _ if !node.current().life.is_down() => Ok(()),
         _ => node.restart().await,

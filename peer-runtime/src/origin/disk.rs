@@ -107,6 +107,7 @@ impl Disk {
 
     /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count as clean, although
     /// they were not saved. The node still reads them, but a later sync saves only those that it has written again.
+    /// A write of the very same bytes is noticed only on ext4 with Linux 6.5 or later.
     ///
     /// Syncs fail until [`heal`](Self::heal). The pages stay dropped until the next power loss, even across a restart.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
@@ -116,6 +117,7 @@ impl Disk {
     /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until [`heal`](Self::heal). The
     /// seed chooses the pages and the length of each file, and whether the unsynced names survive. The same seed and
     /// the same unsynced changes give the same result. Synced data that the node has not overwritten always survives.
+    /// In a loop, set another seed for each power loss.
     ///
     /// ```no_run
     /// # async fn example(node: peer::Peer) -> peer::Result {
@@ -144,6 +146,11 @@ impl Disk {
     /// Ends all faults of the disk. Held and delayed syncs complete.
     pub async fn heal(&self) -> Result<(), Error> {
         self.device("heal")?.heal().await.map_err(self.failed("heal"))
+    }
+
+    /// Like [`heal`](Self::heal), but later power losses stay torn.
+    pub(crate) async fn heal_io(&self) -> Result<(), Error> {
+        self.device("heal")?.heal_io().await.map_err(self.failed("heal"))
     }
 
     /// Makes the current contents of the peer's whole directory durable, regardless of any disk faults. Call this after

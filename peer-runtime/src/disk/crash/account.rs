@@ -22,6 +22,8 @@ pub(crate) struct Account {
 #[derive(Clone, Debug)]
 struct FileAccount {
     path: PathBuf,
+    /// If the node has truncated the file to length 0: whether that truncation is lost.
+    loses_emptying: Option<bool>,
     kept: Vec<u64>,
     lost: Vec<u64>,
     dropped: Vec<u64>,
@@ -57,13 +59,17 @@ fn name_changes(
 impl FileAccount {
     /// Returns `None` if the content was synced, or if the file does not exist after the losses.
     fn new(snapshot: &Snapshot, file: usize, losses: &[Loss]) -> Option<Self> {
-        let versions = Some(&snapshot.files[file])
-            .filter(|it| it.has_unsynced_length() || !it.unsynced_pages.is_empty() || !it.dropped_pages.is_empty())?;
+        let versions =
+            Some(&snapshot.files[file]).filter(|it| it.has_unsynced_content() || !it.dropped_pages.is_empty())?;
         let (kept, lost) = versions.unsynced_pages.iter().partition(|&&page| {
             losses.binary_search(&Loss::Page { file, page }).is_err() && snapshot.is_change_visible(file, page, losses)
         });
         Some(Self {
             path: versions.paths(losses).first()?.clone(),
+            loses_emptying: versions
+                .before_emptying
+                .as_ref()
+                .map(|_| losses.binary_search(&Loss::Emptying { file }).is_ok()),
             kept,
             lost,
             dropped: versions.dropped_pages.clone(),
@@ -75,7 +81,10 @@ impl FileAccount {
     }
 
     fn has_loss(&self) -> bool {
-        !self.lost.is_empty() || !self.dropped.is_empty() || self.length != self.written_length
+        self.loses_emptying == Some(true)
+            || !self.lost.is_empty()
+            || !self.dropped.is_empty()
+            || self.length != self.written_length
     }
 }
 
@@ -104,6 +113,9 @@ impl fmt::Display for Account {
 impl fmt::Display for FileAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, kept, lost, dropped, synced_length: old, written_length: new, length, .. } = self;
+        if self.loses_emptying == Some(true) {
+            return write!(f, "{path:?} lost its truncation to 0 bytes, and all later writes");
+        }
         let change = format!("its {} from {old} to {new} bytes", if new < old { "truncation" } else { "growth" });
         let resize = match (length == old, length == new) {
             (true, true) => None,
@@ -112,6 +124,7 @@ impl fmt::Display for FileAccount {
             (false, false) => Some(format!("ends at byte {length}, in the middle of {change}")),
         };
         let parts = [
+            self.loses_emptying.map(|_| "kept its truncation to 0 bytes".to_owned()),
             (!dropped.is_empty()).then(|| format!("lost {} in a failed sync", pages(dropped))),
             (!lost.is_empty()).then(|| format!("lost {}", pages(lost))),
             (!kept.is_empty()).then(|| format!("kept {}", pages(kept))),

@@ -9,7 +9,7 @@ use super::snapshot::Snapshot;
 pub(crate) struct Recording {
     /// A point for each recorded sync, and a last one for the end of the workload.
     pub(crate) points: Vec<CrashPoint>,
-    /// The number of all syncs, including those that came after the recording had reached its memory limit.
+    /// The number of all syncs, including those that could not be recorded.
     pub(crate) syncs: usize,
     /// A file that the node has synced outside its directory.
     pub(crate) synced_outside: Option<PathBuf>,
@@ -27,6 +27,8 @@ pub(crate) struct CrashPoint {
 }
 
 pub(crate) struct SyncCall {
+    /// The first sync of the workload has the number 1.
+    pub(crate) number: usize,
     /// The name of the system call.
     pub(crate) name: &'static str,
     pub(crate) path: PathBuf,

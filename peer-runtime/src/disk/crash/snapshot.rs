@@ -17,6 +17,8 @@ pub(crate) struct Version {
 /// One file as the node has synced it, and as the node has written it.
 pub(crate) struct Versions {
     attributes: Attributes,
+    /// The synced content, if the node has truncated the file to length 0 since. `synced` is then empty.
+    pub(super) before_emptying: Option<Content>,
     pub(super) synced: Version,
     pub(crate) written: Version,
     pub(super) unsynced_pages: Vec<u64>,
@@ -29,6 +31,9 @@ pub(crate) struct Versions {
 /// The files of a disk, in an order that depends only on their paths.
 pub(crate) struct Snapshot {
     pub(crate) files: Vec<Versions>,
+    /// The indices of the files whose content has an unsynced change.
+    changed: Vec<usize>,
+    pub(super) has_unsynced_names: bool,
 }
 
 /// One unsynced change that a power loss undoes. Lists of losses are sorted. `file` is an index into a snapshot.
@@ -37,6 +42,8 @@ pub(crate) enum Loss {
     /// All unsynced creations, renames and removals. File systems save these in order, and a snapshot does not know
     /// that order. So keeping only some of them could give a state that no real disk has.
     Names,
+    /// A truncation to length 0, and all later changes of the file.
+    Emptying { file: usize },
     /// The file has this length instead of its written length.
     Length { file: usize, length: u64 },
     /// The page has its synced bytes, or zeros if it was never synced.
@@ -44,37 +51,65 @@ pub(crate) enum Loss {
 }
 
 impl Versions {
-    pub(crate) fn new(attributes: Attributes, synced: Version, written: Version) -> Self {
+    pub(crate) fn new(attributes: Attributes, mut synced: Version, written: Version, was_emptied: bool) -> Self {
+        let before_emptying = (was_emptied && synced.content.length() > 0).then(|| std::mem::take(&mut synced.content));
         let unsynced_pages = written.content.changed_since(&synced.content);
-        Self { attributes, synced, written, unsynced_pages, has_range_sync: false, dropped_pages: Vec::new() }
+        Self {
+            attributes,
+            before_emptying,
+            synced,
+            written,
+            unsynced_pages,
+            has_range_sync: false,
+            dropped_pages: Vec::new(),
+        }
     }
 
     pub(super) fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
         if losses.first() == Some(&Loss::Names) { &self.synced.paths } else { &self.written.paths }
     }
 
+    pub(super) fn has_unsynced_content(&self) -> bool {
+        self.before_emptying.is_some() || self.has_unsynced_length() || !self.unsynced_pages.is_empty()
+    }
+
     pub(super) fn has_unsynced_length(&self) -> bool {
         self.synced.content.length() != self.written.content.length()
     }
 
-    /// Returns the pages at whose start a partly saved append can end. Growth that contains a page of zeros counts as
-    /// one `ftruncate` or `fallocate`, which leaves no length between the old and the new one.
+    /// Returns the pages at whose start a partly saved append can end. Growth that contains a page of zeros, or that
+    /// ends at a page boundary, may be one `ftruncate` or `fallocate`, which leaves no length in between.
     pub(super) fn append_boundaries(&self) -> Range<u64> {
         let pages = self.synced.content.length() / PAGE + 1..self.written.content.length().div_ceil(PAGE);
         let written = self.unsynced_pages.len() - self.unsynced_pages.partition_point(|page| *page < pages.start);
-        if pages.start + written as u64 == pages.end { pages } else { 0..0 }
+        if pages.start + written as u64 == pages.end && !self.written.content.length().is_multiple_of(PAGE) {
+            pages
+        } else {
+            0..0
+        }
     }
 }
 
 impl Snapshot {
+    pub(crate) fn new(files: Vec<Versions>) -> Self {
+        let changed = (0..files.len()).filter(|file| files[*file].has_unsynced_content()).collect();
+        Self { changed, has_unsynced_names: files.iter().any(|it| it.synced.paths != it.written.paths), files }
+    }
+
+    /// Returns the files whose content has an unsynced change, with their indices.
+    pub(super) fn changed(&self) -> impl Iterator<Item = (usize, &Versions)> {
+        self.changed.iter().map(|&file| (file, &self.files[file]))
+    }
+
     /// Returns a loss for each unsynced change.
     pub(crate) fn unsynced(&self) -> impl Iterator<Item = Loss> {
-        let names = self.files.iter().any(|it| it.synced.paths != it.written.paths).then_some(Loss::Names);
-        let resized = self.files.iter().enumerate().filter(|(_, it)| it.has_unsynced_length());
+        let emptied =
+            self.changed().filter(|(_, it)| it.before_emptying.is_some()).map(|(file, _)| Loss::Emptying { file });
+        let resized = self.changed().filter(|(_, it)| it.has_unsynced_length());
         let lengths = resized.map(|(file, it)| Loss::Length { file, length: it.synced.content.length() });
-        let files = self.files.iter().enumerate();
-        let pages = files.flat_map(|(file, it)| it.unsynced_pages.iter().map(move |&page| Loss::Page { file, page }));
-        names.into_iter().chain(lengths).chain(pages)
+        let pages =
+            self.changed().flat_map(|(file, it)| it.unsynced_pages.iter().map(move |&page| Loss::Page { file, page }));
+        self.has_unsynced_names.then_some(Loss::Names).into_iter().chain(emptied).chain(lengths).chain(pages)
     }
 
     pub(crate) fn unsynced_pages(&self) -> usize {
@@ -90,10 +125,12 @@ impl Snapshot {
     pub(crate) fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         let exists = |file: usize| !self.files[file].paths(&losses).is_empty();
+        let is_changed = |file: usize| exists(file) && losses.binary_search(&Loss::Emptying { file }).is_err();
         let has_effect = |loss: &Loss| match *loss {
             Loss::Names => true,
-            Loss::Length { file, .. } => exists(file),
-            Loss::Page { file, page } => exists(file) && self.is_change_visible(file, page, &losses),
+            Loss::Emptying { file } => exists(file),
+            Loss::Length { file, .. } => is_changed(file),
+            Loss::Page { file, page } => is_changed(file) && self.is_change_visible(file, page, &losses),
         };
         losses.iter().copied().filter(has_effect).collect()
     }
@@ -122,7 +159,10 @@ impl Snapshot {
 
     /// Returns the content of a file after the losses.
     pub(crate) fn content(&self, file: usize, losses: &[Loss]) -> Content {
-        let Versions { synced, written, unsynced_pages, .. } = &self.files[file];
+        let Versions { synced, written, unsynced_pages, before_emptying, .. } = &self.files[file];
+        if let Some(old) = before_emptying.as_ref().filter(|_| losses.binary_search(&Loss::Emptying { file }).is_ok()) {
+            return old.clone();
+        }
         let mut content = synced.content.clone();
         content.set_length(self.length(file, losses));
         for &page in unsynced_pages {

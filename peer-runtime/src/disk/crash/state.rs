@@ -13,13 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use super::content::{Content, PAGE};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct DiskState {
     /// Each directory comes before its subdirectories.
     pub(super) entries: Vec<Entry>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
     /// One relative path for each hard link.
     pub(super) paths: Vec<OsString>,

@@ -19,11 +19,11 @@ fn version(path: &str, bytes: &[u8]) -> Version {
 /// Takes the synced and the written path and bytes. An empty path means that the file has no name.
 fn file(synced: (&str, &[u8]), written: (&str, &[u8])) -> Versions {
     let attributes = Attributes { kind: Kind::File, mode: 0o600, user: 0, group: 0, extended: Vec::new() };
-    Versions::new(attributes, version(synced.0, synced.1), version(written.0, written.1))
+    Versions::new(attributes, version(synced.0, synced.1), version(written.0, written.1), false)
 }
 
 fn changed(synced: &[u8], written: &[u8]) -> Snapshot {
-    Snapshot { files: vec![file(("db", synced), ("db", written))] }
+    Snapshot::new(vec![file(("db", synced), ("db", written))])
 }
 
 /// A file in which this many pages were overwritten without a sync.
@@ -76,7 +76,7 @@ fn each_page_is_old_or_new_and_untouched_bytes_survive() {
 #[test]
 fn few_changes_give_all_their_states() {
     assert_eq!([0, 1, 3].map(|pages| planned(&overwritten(pages)).len()), [1, 2, 8]);
-    let replaced = Snapshot { files: vec![file(("db", b"old"), ("", b"old")), file(("", b""), ("db", b"new"))] };
+    let replaced = Snapshot::new(vec![file(("db", b"old"), ("", b"old")), file(("", b""), ("db", b"new"))]);
     assert_eq!(planned(&replaced), [&b"old"[..], b"new", b"", b"\0\0\0"]);
 }
 
@@ -85,6 +85,7 @@ fn only_an_append_ends_between_its_two_lengths() {
     let lengths = |fill| BTreeSet::from_iter(planned(&changed(b"1", &[fill; 9000])).iter().map(Vec::len));
     assert_eq!(lengths(7), [1, 4096, 8192, 9000].into());
     assert_eq!(lengths(0), [1, 9000].into());
+    assert!(planned(&changed(b"", &[7; 16_384])).iter().all(|state| state.len() % 16_384 == 0));
 }
 
 #[test]
@@ -102,7 +103,7 @@ fn a_truncation_clears_the_bytes_beyond_it_in_one_copy_only() {
 #[test]
 fn a_seed_gives_the_same_tear_in_every_release() {
     let files = vec![file(("db", &[1; 40_000]), ("db", &[2; 30_000])), file(("new", b"1"), ("log", &[3; 20_000]))];
-    let snapshot = Snapshot { files };
+    let snapshot = Snapshot::new(files);
     let text: String =
         (1..5).map(|seed| Account::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string()).collect();
     let pinned = r#"

@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use super::contents::Synced;
 use super::image::Image;
 use super::live;
 use super::mirror::CAPACITY;
@@ -15,71 +16,105 @@ use super::names::Names;
 use crate::disk::crash::{Account, Attributes, Kind, Loss, Recipe, Snapshot, Version, Versions};
 use crate::os::disk::{Inode, InodeId};
 
-/// How often the directory is listed in the search for two equal listings.
-const LISTINGS: usize = 20;
+/// How often names or contents are read in the search for two equal readings.
+const ATTEMPTS: usize = 20;
 
 type Tree = BTreeMap<PathBuf, Inode>;
 
+pub(super) struct Capture {
+    pub(super) snapshot: Snapshot,
+    /// The inode of each file in the snapshot.
+    pub(super) inodes: Vec<Inode>,
+    /// False if a running peer never paused its synchronous writes. No real disk may then have had this content.
+    pub(super) is_consistent: bool,
+}
+
+struct Found {
+    inode: Inode,
+    /// The synced and the written version.
+    versions: [Version; 2],
+    was_emptied: bool,
+}
+
 /// Makes a seeded part of the unsynced changes durable. No process of the peer may be running.
 pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
-    let (snapshot, inodes) = snapshot(image)?;
+    let Capture { snapshot, inodes, .. } = capture(image)?;
     let losses = Recipe::Seeded(seed).losses(&snapshot);
     if !losses.contains(&Loss::Names) {
         image.commit(Image::sync_all_names)?;
     }
     for (file, inode) in inodes.iter().enumerate().filter(|(_, inode)| inode.kind.is_file()) {
-        image.contents.set(inode, Some(snapshot.content(file, &losses)));
+        image.contents.set(inode, Some(snapshot.content(file, &losses).into()));
     }
     Ok(Account::new(&snapshot, &losses))
 }
 
-/// Returns the snapshot, and the inode of each of its files.
-pub(super) fn snapshot(image: &mut Image) -> io::Result<(Snapshot, Vec<Inode>)> {
+pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
     let durable = image.names.tree_before(image.journal.names());
     // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename could lose a synced file.
     let current = stable_tree(&image.names)?.unwrap_or_else(|| durable.clone());
-    let (mut positions, mut files) = (HashMap::new(), Vec::<(Inode, [Version; 2])>::new());
+    let (mut positions, mut files) = (HashMap::new(), Vec::new());
     for (version, tree) in [durable, current].into_iter().enumerate() {
         for (path, inode) in tree {
             let position = *positions.entry(inode.id).or_insert(files.len());
             if position == files.len() {
-                files.push((inode, Default::default()));
+                files.push(Found { inode, versions: Default::default(), was_emptied: false });
             }
-            files[position].1[version].paths.push(image.names.relative(&path));
+            files[position].versions[version].paths.push(image.names.relative(&path));
         }
     }
     image.contents.prune(|inode| positions.contains_key(&inode.id));
-    read_contents(image, &mut files)?;
-    let files = files.into_iter().map(|(inode, [synced, written])| {
+    let is_consistent = read_contents(image, &mut files)?;
+    let files = files.into_iter().map(|Found { inode, versions: [synced, written], was_emptied }| {
         let depth = written.paths.first().or(synced.paths.first()).map_or(1, |path| path.components().count());
         let attributes = attributes(&inode, &image.names.path, depth)?;
-        let mut versions = Versions::new(attributes, synced, written);
+        let mut versions = Versions::new(attributes, synced, written, was_emptied);
         versions.has_range_sync = image.range_synced.contains(&inode.birth);
         versions.dropped_pages = image.contents.dropped_pages(inode.id);
         Ok((versions, inode))
     });
-    files.collect::<io::Result<_>>().map(|(files, inodes)| (Snapshot { files }, inodes))
+    let (files, inodes) = files.collect::<io::Result<_>>()?;
+    Ok(Capture { snapshot: Snapshot::new(files), inodes, is_consistent })
 }
 
-fn read_contents(image: &mut Image, files: &mut [(Inode, [Version; 2])]) -> io::Result<()> {
+/// Returns whether the result is consistent.
+fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
     let (mut replaced, written_through) = (image.journal.durable_contents(), image.written_through());
     let (may_have_moved, mut room) = (image.outside.may_have_moved_write_through(), CAPACITY);
-    for (inode, [synced, written]) in files.iter_mut().filter(|(inode, _)| inode.kind.is_file()) {
+    let mut synchronous = Vec::new();
+    for file in files.iter_mut().filter(|file| file.inode.kind.is_file()) {
+        let Found { inode, versions: [synced, written], was_emptied } = file;
+        let durable = replaced.remove(&inode.id).unwrap_or_else(|| image.contents.last_sync(inode.id).cloned());
+        let is_emptied = durable.as_ref().is_some_and(Synced::was_emptied);
         written.content = image.contents.written(inode, room)?;
         room = room.saturating_sub(written.content.size());
-        let durable = replaced.remove(&inode.id).unwrap_or_else(|| image.contents.synced(inode.id).cloned());
-        let is_all_durable = written_through.contains(&inode.birth)
-            || (may_have_moved && durable.is_none())
-            || (synced.paths.is_empty() && !image.names.contains(inode.id) && image.is_import(inode)?);
-        synced.content = if is_all_durable { written.content.clone() } else { durable.unwrap_or_default() };
+        if written_through.contains(&inode.birth) || (may_have_moved && durable.is_none()) {
+            synchronous.push(file);
+        } else if synced.paths.is_empty() && !image.names.contains(inode.id) && image.is_import(inode)? {
+            synced.content = written.content.clone();
+        } else {
+            (synced.content, *was_emptied) = (durable.unwrap_or_default().content, is_emptied);
+        }
     }
-    Ok(())
+    // Synchronous writes reach the disk in their order, so their files must not change while the snapshot is read.
+    for _ in 0..ATTEMPTS {
+        let mut is_stable = true;
+        for Found { inode, versions: [synced, written], .. } in &mut synchronous {
+            let again = image.contents.written(inode, CAPACITY)?;
+            is_stable &= again.length() == written.content.length() && again.changed_since(&written.content).is_empty();
+            (synced.content, written.content) = (again.clone(), again);
+        }
+        if is_stable {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Lists the directory until two successive listings agree.
 fn stable_tree(names: &Names) -> io::Result<Option<Tree>> {
     let mut tree = None::<Tree>;
-    for _ in 0..LISTINGS {
+    for _ in 0..ATTEMPTS {
         let listing = live::walk(&names.path)?;
         let ids = listing.iter().map(|(path, metadata)| (path, InodeId::of(metadata)));
         if tree.as_ref().is_some_and(|tree| tree.iter().map(|(path, inode)| (path, inode.id)).eq(ids)) {

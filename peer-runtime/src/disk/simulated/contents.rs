@@ -1,30 +1,52 @@
 //! The synced content of each file, and the pages that failed syncs have dropped.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 
 use super::mirror::{CAPACITY, Mirror};
 use crate::disk::crash::{Content, PAGE};
-use crate::os::disk::{Inode, InodeId, PageCache};
+use crate::os::disk::{Birth, Inode, InodeId, PageCache, Tripwire};
 
 /// A file, and the synced content that it had before a change.
-pub(super) type ContentEdit = (Inode, Option<Content>);
+pub(super) type ContentEdit = (Inode, Option<Synced>);
+
+/// What a sync has saved of a file.
+#[derive(Clone, Default)]
+pub(super) struct Synced {
+    pub(super) content: Content,
+    /// A tripwire in the first page, which was intact after the content was read.
+    start: Option<Arc<Tripwire>>,
+}
+
+impl Synced {
+    /// Whether the file is known to have been truncated to length 0 since the sync.
+    pub(super) fn was_emptied(&self) -> bool {
+        self.start.as_ref().is_some_and(|start| start.is_tripped())
+    }
+}
+
+impl From<Content> for Synced {
+    fn from(content: Content) -> Self {
+        Self { content, start: None }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Contents {
     files: HashMap<InodeId, Tracked>,
     /// The total size of the synced contents.
     size: u64,
-    /// Whether the node has made a call that can change a file without leaving the change in the page cache.
-    pub(super) bypasses_cache: bool,
+    /// The files that the node may change without leaving the change in the page cache. `None` stands for all files.
+    pub(super) uncached: HashSet<Option<Birth>>,
 }
 
 struct Tracked {
     /// Keeps the inode number from being reused.
     inode: Inode,
     /// `None` if the file was never synced. It is then empty after a power loss.
-    synced: Option<Content>,
+    synced: Option<Synced>,
     mirror: Mirror,
     /// The pages that a failed sync has marked as clean, each with the content of the file at that sync.
     dropped: BTreeMap<u64, Content>,
@@ -47,6 +69,10 @@ impl Contents {
     }
 
     pub(super) fn synced(&self, id: InodeId) -> Option<&Content> {
+        Some(&self.last_sync(id)?.content)
+    }
+
+    pub(super) fn last_sync(&self, id: InodeId) -> Option<&Synced> {
         self.files.get(&id)?.synced.as_ref()
     }
 
@@ -66,7 +92,7 @@ impl Contents {
     /// Returns what a sync would save now: the current content of the file, without its dropped pages. Fails if that
     /// needs more than `room` bytes.
     pub(super) fn written(&mut self, inode: &Inode, room: u64) -> io::Result<Content> {
-        let trusts_cache = !self.bypasses_cache;
+        let trusts_cache = !self.uncached.contains(&None) && !self.uncached.contains(&Some(inode.birth));
         let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
         if dropped.is_empty() {
             return mirror.read(inode, room, trusts_cache);
@@ -76,7 +102,7 @@ impl Contents {
         let (mut content, file) = (mirror.read(inode, room, false)?, inode.open_to_read()?);
         let cache = PageCache::of(&file);
         dropped.retain(|&page, old| old.page(page) == content.page(page) && !cache.is_some_and(|it| it.is_dirty(page)));
-        let synced = synced.clone().unwrap_or_default();
+        let synced = synced.clone().unwrap_or_default().content;
         for &page in dropped.keys() {
             content.write(page, synced.page(page));
         }
@@ -86,16 +112,18 @@ impl Contents {
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<ContentEdit> {
         let others = self.size - self.synced(inode.id).map_or(0, Content::size);
         let content = self.written(inode, CAPACITY.saturating_sub(others))?;
-        Ok(self.set(inode, Some(content)))
+        let intact = self.last_sync(inode.id).filter(|last| !last.was_emptied()).and_then(|last| last.start.clone());
+        let start = intact.or_else(|| Tripwire::new(&inode.open_to_read().ok()?, 0).map(Arc::new));
+        Ok(self.set(inode, Some(Synced { content, start })))
     }
 
-    pub(super) fn set(&mut self, inode: &Inode, content: Option<Content>) -> ContentEdit {
-        self.size += content.as_ref().map_or(0, Content::size);
+    pub(super) fn set(&mut self, inode: &Inode, content: Option<Synced>) -> ContentEdit {
+        self.size += content.as_ref().map_or(0, |it| it.content.size());
         let file = self.tracked(inode);
         // Keep the newest handle, which shares its descriptor with the file's durable name.
         file.inode = inode.clone();
         let before = std::mem::replace(&mut file.synced, content);
-        self.size -= before.as_ref().map_or(0, Content::size);
+        self.size -= before.as_ref().map_or(0, |it| it.content.size());
         (inode.clone(), before)
     }
 
@@ -119,10 +147,21 @@ impl Contents {
         self.files.values_mut().for_each(Tracked::save_whole);
     }
 
+    /// Looks for dropped pages that the node has written again, before a writeback clears their dirty flags.
+    pub(super) fn before_writeback(&mut self, inode: &Inode) -> io::Result<()> {
+        if self.dropped_pages(inode.id).is_empty() { Ok(()) } else { self.written(inode, CAPACITY).map(drop) }
+    }
+
+    /// Whether a file has dropped pages of which a rewrite with the same bytes would go unnoticed.
+    pub(super) fn misses_rewrites(&self) -> bool {
+        let dropped = self.files.values().find(|file| !file.dropped.is_empty());
+        dropped.is_some_and(|file| file.inode.open_to_read().is_ok_and(|file| PageCache::of(&file).is_none()))
+    }
+
     /// Marks as clean the pages that a failed sync should have saved. `failed` is the content at that sync.
     pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Content) -> io::Result<()> {
         let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
-        let pages = failed.changed_since(&synced.clone().unwrap_or_default());
+        let pages = failed.changed_since(&synced.clone().unwrap_or_default().content);
         dropped.extend(pages.into_iter().map(|page| (page, failed.clone())));
         mirror.distrust();
         let file = inode.open_to_read()?;

@@ -118,6 +118,11 @@ impl Controller {
     /// Returns whether the caller of the sync was still waiting.
     fn complete_oldest(&mut self) -> bool {
         let Some(sync) = self.pending.pop() else { return false };
+        // The sync of a killed process has no effect, unless a later sync builds on its changes.
+        if self.pending.oldest().is_none() && !sync.call.is_waiting() {
+            self.fail_syncs(false);
+            return false;
+        }
         self.record(&sync);
         self.image.journal.complete(sync.ticket);
         self.apply_all(&sync.call, &sync.effects);
@@ -132,13 +137,19 @@ impl Controller {
         if let Err(error) = self.image.abort(drops_pages) {
             self.fail(error);
         }
+        if drops_pages && self.image.contents.misses_rewrites() {
+            let text = "a dropped page stays dropped even if the node writes the same bytes again: the simulated disk \
+                sees such a write only on ext4 with Linux 6.5";
+            self.faults.remark(Remark::Rewrites, text);
+        }
         for sync in syncs {
             self.pending.answer(&sync.call, Answer::Error(Errno::IO));
         }
     }
 
     fn record(&mut self, PendingSync { call, path, .. }: &PendingSync) {
-        let describe = || SyncCall {
+        let describe = |number| SyncCall {
+            number,
             name: disk::sync_name(&call.notification),
             path: path.clone(),
             stack: BlockedStack::take(call.notification.tid),
@@ -249,11 +260,11 @@ impl Controller {
             Effect::Sync(_) | Effect::SyncMapped(_) | Effect::SyncAll => self.image.commit(|image| sync(image, effect)),
             Effect::SyncRange(file) => {
                 self.image.range_synced.insert(file.birth);
-                Ok(())
+                self.image.contents.before_writeback(file)
             }
-            Effect::BypassCache => {
-                self.image.contents.bypasses_cache = true;
-                Ok(())
+            Effect::BypassCache(file) => {
+                self.image.contents.uncached.insert(file.as_ref().map(|file| file.birth));
+                file.iter().try_for_each(|file| self.image.contents.before_writeback(file))
             }
             Effect::WriteThrough(file) => self.write_through(file),
             Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {

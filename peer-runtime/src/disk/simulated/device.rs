@@ -144,6 +144,12 @@ impl Device {
         self.ask(|disk| disk.check()).await
     }
 
+    /// Like [`heal`](Self::heal), but later power losses stay torn.
+    pub(crate) async fn heal_io(&self) -> io::Result<()> {
+        self.tell(|disk| disk.faults.heal_io());
+        self.ask(|disk| disk.check()).await
+    }
+
     pub(crate) async fn sync(&self) -> io::Result<()> {
         self.ask(|disk| disk.check().and_then(|()| disk.image.adopt_all())).await
     }

@@ -20,6 +20,7 @@ const FULL: &str = "the disk is full";
 #[derive(PartialEq, Eq, Hash)]
 pub(super) enum Remark {
     LostTrack,
+    Rewrites,
     Ring,
     SyncOutside,
     WriteThrough,
@@ -142,6 +143,10 @@ impl Faults {
 
     pub(super) fn heal(&mut self) {
         self.tear = None;
+        self.heal_io();
+    }
+
+    pub(super) fn heal_io(&mut self) {
         self.set_sync(None);
         self.set_full(false);
     }

@@ -92,8 +92,11 @@ impl Image {
             self.names.undo(names);
             self.synced_before = synced_before.unwrap_or(self.synced_before);
             for (file, before) in contents.into_iter().rev() {
-                if let (file, Some(content)) = self.contents.set(&file, before) {
-                    failed.entry(file.id).or_insert((file, content));
+                if self.names.contains(file.id) {
+                    self.outside.forget(&file);
+                }
+                if let (file, Some(synced)) = self.contents.set(&file, before) {
+                    failed.entry(file.id).or_insert((file, synced.content));
                 }
             }
         }

@@ -7,9 +7,8 @@
 use std::collections::{HashMap, VecDeque};
 use std::time::SystemTime;
 
-use super::contents::ContentEdit;
+use super::contents::{ContentEdit, Synced};
 use super::names::NameEdit;
-use crate::disk::crash::Content;
 use crate::os::disk::InodeId;
 
 /// The values that one sync has replaced in the image, oldest first.
@@ -71,7 +70,7 @@ impl Journal {
     }
 
     /// Returns the durable content of each file that an unfinished sync has changed.
-    pub(super) fn durable_contents(&self) -> HashMap<InodeId, Option<Content>> {
+    pub(super) fn durable_contents(&self) -> HashMap<InodeId, Option<Synced>> {
         let edits = self.unfinished.iter().flat_map(|(_, undo)| &undo.contents);
         edits.rev().map(|(file, before)| (file.id, before.clone())).collect()
     }

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use crate::disk::crash::{Content, PAGE, PAGE_BYTES};
-use crate::os::disk::{Inode, Mapping, PageCache, cache_purges, next_data};
+use crate::os::disk::{Inode, Mapping, PageCache, Tripwire, cache_purges, next_data};
 
 /// The maximum total size of the files on one disk, in bytes.
 pub(super) const CAPACITY: u64 = 2 << 30;
@@ -36,7 +36,8 @@ pub(super) struct Mirror {
     eviction: Option<Eviction>,
     /// The effort that was spent on unchanged pages since the last eviction, in pages.
     waste: u64,
-    /// The number of successive evictions that freed few pages. The kernel does not evict mapped pages.
+    /// The number of successive evictions that freed few pages, or that followed a reading of the whole file.
+    /// The kernel does not evict mapped pages.
     futile_evictions: u32,
 }
 
@@ -45,29 +46,53 @@ struct Eviction {
     purges: u64,
     /// Pages that the mirror has put into the cache. They vanish if another process evicts the file.
     witnesses: Vec<u64>,
+    /// The number of the file's last page at the previous reading, and a tripwire in that page.
+    end: (u64, Tripwire),
 }
 
 impl Eviction {
-    /// Returns the pages that may have been written since the eviction, or `None` if these are unknown.
-    fn used_pages(&self, cache: PageCache<'_>, pages: u64) -> Option<Vec<Range<u64>>> {
-        let used = cache.used(0..pages).ok()?;
-        let is_intact = self.witnesses.iter().all(|page| cache.contains(*page)) && cache_purges() == Some(self.purges);
+    /// Returns the pages that may have been written since the eviction, or `None` if these are unknown. `data` has the
+    /// pages that are no holes.
+    fn used_pages(
+        &mut self,
+        file: &File,
+        cache: PageCache<'_>,
+        data: &[Range<u64>],
+        last: u64,
+    ) -> Option<Vec<Range<u64>>> {
+        let (old_last, moved) = (self.end.0, (last != self.end.0).then(|| end_of(file, last)));
+        let mut used = cache.used(0..old_last).ok()?;
+        used.extend(data.iter().filter(|range| range.end > old_last).map(|range| range.start.max(old_last)..range.end));
+        let is_intact = self.witnesses.iter().all(|page| cache.contains(*page))
+            && cache_purges() == Some(self.purges)
+            && !self.end.1.is_tripped();
+        if let Some(end) = moved {
+            self.end = end?;
+        }
         is_intact.then_some(used)
     }
+}
+
+fn end_of(file: &File, last: u64) -> Option<(u64, Tripwire)> {
+    Some((last, Tripwire::new(file, last * PAGE)?))
 }
 
 impl Mirror {
     /// Returns the current content of the file. Fails if the copy would need more than `room` bytes. `trusts_cache`
     /// says whether all writes since the last call have stayed in the page cache.
     pub(super) fn read(&mut self, inode: &Inode, room: u64, trusts_cache: bool) -> io::Result<Content> {
-        let eviction = self.eviction.take();
+        let (eviction, length, size) = (self.eviction.take(), self.content.length(), self.content.size());
         let (file, metadata) = (inode.open_to_read()?, inode.metadata()?);
         self.content.set_length(metadata.len());
         self.content.modified = metadata.modified().ok();
         let pages = metadata.len().div_ceil(PAGE);
         let data = clear_holes(&mut self.content, &file)?;
+        // The kernel caches pages in groups. A truncation or a new hole in a group can remove all of it from the cache.
+        let eviction = eviction.filter(|_| metadata.len() >= length && self.content.size() == size);
         let cache = (trusts_cache && pages >= SMALL_FILE).then(|| PageCache::of(&file)).flatten();
-        let used = cache.zip(eviction).and_then(|(cache, it)| Some((it.used_pages(cache, pages)?, Some(it))));
+        let used = cache
+            .zip(eviction)
+            .and_then(|(cache, mut it)| Some((it.used_pages(&file, cache, &data, pages - 1)?, Some(it))));
         let (ranges, eviction) = used.unwrap_or((data, None));
         let purges = cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
         // Read-ahead would bring more evicted pages back with each call.
@@ -81,7 +106,8 @@ impl Mirror {
             && self.add_waste(&ranges, changed)
         {
             // After a failure, the next call reads the whole file.
-            self.eviction = self.evict(inode, cache, ranges).ok().map(|witnesses| Eviction { purges, witnesses });
+            let (end, witnesses) = (end_of(&file, pages - 1), self.evict(inode, cache, ranges).ok());
+            self.eviction = end.zip(witnesses).map(|(end, witnesses)| Eviction { purges, witnesses, end });
         }
         Ok(current)
     }
@@ -114,7 +140,7 @@ impl Mirror {
             direct.read_exact_at(bytes, block.start * PAGE)?;
             store(&mut self.content, block.start, bytes);
         }
-        if total(&cache.used(0..whole_pages)?) <= total(&ranges) / 2 {
+        if self.eviction.is_some() && total(&cache.used(0..whole_pages)?) <= total(&ranges) / 2 {
             self.futile_evictions = 0;
         }
         let file = inode.open_to_read()?;

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::capture;
+use super::capture::{Capture, capture};
 use super::image::Image;
 use crate::disk::crash::{Content, CrashPoint, PAGE, Recording, SyncCall};
 use crate::os::disk::InodeId;
@@ -35,9 +35,9 @@ impl Recorder {
         Self { log, points: Vec::new(), syncs: 0, previous: HashMap::new(), memory: 0 }
     }
 
-    pub(super) fn before_sync(&mut self, image: &mut Image, sync: impl FnOnce() -> SyncCall) -> io::Result<()> {
+    pub(super) fn before_sync(&mut self, image: &mut Image, sync: impl FnOnce(usize) -> SyncCall) -> io::Result<()> {
         self.syncs += 1;
-        if self.memory < MEMORY { self.record(image, Some(sync())) } else { Ok(()) }
+        if self.memory < MEMORY { self.record(image, Some(sync(self.syncs))) } else { Ok(()) }
     }
 
     pub(super) fn finish(mut self, image: &mut Image, synced_outside: Option<PathBuf>) -> io::Result<Recording> {
@@ -47,7 +47,10 @@ impl Recorder {
 
     fn record(&mut self, image: &mut Image, sync: Option<SyncCall>) -> io::Result<()> {
         let before = self.log.metadata()?.len();
-        let (snapshot, inodes) = capture::snapshot(image)?;
+        let Capture { snapshot, inodes, is_consistent } = capture(image)?;
+        if !is_consistent && sync.is_some() {
+            return Ok(());
+        }
         // An acknowledgement during the snapshot counts, because no sync has completed meanwhile. But a synchronous
         // write may have completed, after its file was read.
         let has_synchronous_writes = !image.written_through().is_empty() || !image.outside.created.is_empty();

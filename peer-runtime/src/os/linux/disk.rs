@@ -8,6 +8,7 @@ mod creation;
 mod files;
 mod inode;
 mod mapping;
+mod tripwire;
 mod watcher;
 
 pub(crate) use cache::{PageCache, cache_purges};
@@ -15,4 +16,5 @@ pub(crate) use calls::{Effect, effects, filter, is_plain_sync, is_plain_write, s
 pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
 pub(crate) use inode::{Birth, Inode, InodeId};
 pub(crate) use mapping::Mapping;
+pub(crate) use tripwire::Tripwire;
 pub(crate) use watcher::NameWatcher;

@@ -80,8 +80,8 @@ pub(crate) enum Effect {
     SyncAll,
     /// Calls `sync_file_range`, which makes nothing durable.
     SyncRange(Inode),
-    /// From now on, a changed page of any file may be missing from the page cache.
-    BypassCache,
+    /// From now on, a changed page of this file may be missing from the page cache. `None` stands for any file.
+    BypassCache(Option<Inode>),
     /// Writes to this file may become durable without a separate sync call, as with `O_SYNC`.
     WriteThrough(Inode),
     /// Creates a new file whose writes may be durable without a separate sync call.
@@ -142,7 +142,10 @@ pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
             ),
             _ => error,
         })?;
-    Ok(bypasses_cache(notification).then_some(Effect::BypassCache).into_iter().chain(effects).collect())
+    let has_descriptor =
+        matches!(call, libc::SYS_fcntl | FADVISE | libc::SYS_fallocate | libc::SYS_pwritev2 | libc::SYS_preadv2);
+    let file = || Some(caller.file(notification.args[0]).ok().filter(|_| has_descriptor)??.inode);
+    Ok(bypasses_cache(notification).then(|| Effect::BypassCache(file())).into_iter().chain(effects).collect())
 }
 
 fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effect>> {
@@ -162,7 +165,7 @@ fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effec
         (libc::SYS_openat, [directory, path, flags, mode, ..]) => open(caller, directory, path, flags, mode),
         (libc::SYS_openat2, [directory, path, how, ..]) => match caller.words(how, 2)?[..] {
             [flags, mode] => {
-                let bypass = (flags as u32 & DIRECT != 0).then_some(Effect::BypassCache);
+                let bypass = (flags as u32 & DIRECT != 0).then_some(Effect::BypassCache(None));
                 Ok(bypass.into_iter().chain(open(caller, directory, path, flags, mode)?).collect())
             }
             _ => Ok(Vec::new()),
@@ -230,7 +233,7 @@ fn submit(caller: &Caller, list: u64, count: u64) -> io::Result<Vec<Effect>> {
         // The start of a little-endian `struct iocb`.
         let [_, key_and_flags, operation_and_fd, buffer, length, offset] = caller.words(request, 6)?[..] else { break };
         let (fd, flags) = (operation_and_fd >> 32, (key_and_flags >> 32) as u32);
-        effects.extend((flags & DONT_CACHE != 0).then_some(Effect::BypassCache));
+        effects.extend((flags & DONT_CACHE != 0).then_some(Effect::BypassCache(None)));
         effects.extend(match operation_and_fd as u16 {
             AIO_FSYNC | AIO_FDATASYNC => sync(caller, fd)?,
             AIO_WRITE => write(caller, fd, Some(offset), length, flags)?,

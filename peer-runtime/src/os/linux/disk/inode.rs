@@ -180,6 +180,9 @@ impl Inode {
     /// Returns the names and values of the extended attributes that users can set.
     pub(crate) fn extended_attributes(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
         let mut attributes = Vec::new();
+        if rustix::fs::listxattr(self.link(), &mut [0_u8; 0][..]) == Ok(0) {
+            return Ok(attributes);
+        }
         let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
         // Fails if the file system does not support extended attributes.
         let length = rustix::fs::listxattr(self.link(), &mut names[..]).unwrap_or(0);
