@@ -114,6 +114,25 @@ async fn a_search_past_a_limit_fails_as_undecided() {
     }
 }
 
+#[remote]
+async fn is_decided_in_a_nanosecond() -> bool {
+    let history = History::<Registers<u64>>::new().time_limit(Duration::from_nanos(1));
+    for value in 0..5000 {
+        history.client(0).write("key", value, reply(())).await;
+        history.client(0).read("key", reply(Some(value))).await;
+    }
+    history.check().await.is_ok()
+}
+
+#[peer_test]
+async fn the_timetrap_factor_multiplies_the_time_limit() -> peer::Result {
+    for (factor, expected) in [("1", false), ("1e11", true)] {
+        let node = ct_peer!(StartOptions::new().env_var("PEER_TIMETRAP_FACTOR", factor)).await?;
+        assert_eq!(node.call(is_decided_in_a_nanosecond, ()).timeout(support::DEADLINE).await?, expected);
+    }
+    Ok(())
+}
+
 #[peer_test]
 async fn a_hard_key_does_not_hide_a_wrong_reply() {
     let history = History::new().memory_limit(usize::MAX);

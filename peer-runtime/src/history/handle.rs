@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{fmt, fs, io};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{io_thread, threads};
+use peer_base::util::{io_thread, setting, threads};
 use peer_history::file;
 use peer_history::{self, Limits, Verdict};
 use peer_history::{Checker, Op};
@@ -102,7 +102,7 @@ impl<C: Checker> History<C> {
         Self { interval, ..self }
     }
 
-    /// Sets how long a check may search. The default is 20 s.
+    /// Sets how long a check may search. The default is 20 s. `PEER_TIMETRAP_FACTOR` multiplies the limit.
     pub fn time_limit(mut self, limit: Duration) -> Self {
         self.limits.time = limit;
         self
@@ -170,7 +170,7 @@ impl<C: Checker> History<C> {
             log.begin_check();
             (log.operations.clone(), log.offset)
         };
-        let checked = peer_history::decide::<C>(&operations, self.limits, offset);
+        let checked = peer_history::decide::<C>(&operations, scaled(self.limits), offset);
         self.log.lock().checked.insert(checked).0.clone()
     }
 
@@ -190,6 +190,12 @@ impl<C: Checker> History<C> {
         let operations = fs::read(&path).and_then(|bytes| file::decode::<C>(&bytes));
         operations.map(Self::of).map_err(|error| named("load", path.as_ref(), &error))
     }
+}
+
+fn scaled(limits: Limits) -> Limits {
+    // The harness reports an invalid value.
+    let factor = setting::variable("PEER_TIMETRAP_FACTOR", setting::factor).ok().flatten().unwrap_or(1.0);
+    Limits { time: Duration::try_from_secs_f64(limits.time.as_secs_f64() * factor).unwrap_or(Duration::MAX), ..limits }
 }
 
 fn named(verb: &str, path: &Path, error: &io::Error) -> io::Error {
