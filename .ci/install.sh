@@ -93,6 +93,7 @@ install_programs() {
     command -v xmllint >/dev/null || missing+=(libxml2-utils)
     command -v git >/dev/null || missing+=(git)
     command -v ip >/dev/null || missing+=(iproute2)
+    [ -x /usr/sbin/nscd ] || missing+=(nscd)
     command -v ssh >/dev/null || missing+=(openssh-client)
     [ -x /usr/sbin/sshd ] || missing+=(openssh-server)
     command -v docker >/dev/null || missing+=(docker.io)

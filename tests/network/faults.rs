@@ -140,3 +140,26 @@ async fn a_port_applies_to_all_fragments(nodes: Nodes, net: Net) -> peer::Result
     assert!(begun.elapsed() >= Duration::from_millis(300));
     Ok(())
 }
+
+#[peer_test(nodes = 2, network, disks, each = serving)]
+async fn a_power_loss_behind_a_cut_leaves_connections_half_open(nodes: Nodes, net: Net) -> peer::Result {
+    std::fs::write(nodes[0].priv_dir()?.join("data"), "to lose")?;
+    let stream = TcpStream::connect(nodes[0].addr(ECHO))?;
+    round_trip(&stream, 1)?;
+    nodes[1].call(hold_connection, (nodes[0].addr(ECHO),)).await?;
+
+    net.isolate(&nodes[0]).await?;
+    net.cut(net.client(), &nodes[0]).await?;
+    nodes[0].power_off().await?;
+    stream.set_read_timeout(Some(SHORT))?;
+    assert_eq!(stream.peek(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+
+    net.reset(&nodes[0], &nodes).await?;
+    net.reset(&nodes[0], net.client()).await?;
+    net.heal().await?;
+    nodes[0].restart().await?;
+    stream.set_read_timeout(Some(DEADLINE))?;
+    assert_eq!(stream.peek(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+    says(nodes[1].call(read_connection, ()).await?, &["ConnectionReset"]);
+    Ok(round_trip(&TcpStream::connect(nodes[0].addr(ECHO))?, 1)?)
+}

@@ -6,6 +6,7 @@ mod etcd;
 mod etcd_histories;
 mod faults;
 mod groups;
+mod machines;
 mod nemesis;
 mod peers;
 mod postgres;

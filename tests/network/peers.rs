@@ -1,6 +1,9 @@
 //! Nodes and programs inside a network.
 
+use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net as unix;
 use std::path::PathBuf;
 
 use peer::Net;
@@ -128,5 +131,40 @@ async fn other_options_keep_the_address(nodes: Nodes, net: Net) -> peer::Result 
     assert_eq!(old.call(identity, ()).await?, expected);
     old.stop().await?;
     assert_eq!(ct_peer!(old.options().clone()).await?.call(identity, ()).await?, expected);
+    Ok(())
+}
+
+#[remote]
+fn list(directory: String) -> BTreeSet<String> {
+    std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+#[peer_test(nodes = 2, network)]
+async fn sysfs_shows_the_interfaces_of_the_node(nodes: Nodes) -> peer::Result {
+    if !run(command("unshare").args(["-Urnm", "mount", "-rt", "sysfs", "none", "/sys"])).text().trim().is_empty() {
+        skip("this container does not allow mounting sysfs");
+    }
+    let mut cables = BTreeSet::new();
+    for node in &nodes {
+        assert_eq!(node.call(read, ("/sys/class/net/eth0/address".into(),)).await?, "02:00:00:00:00:01\n");
+        assert!(cables.insert(node.call(read, ("/sys/class/net/eth0/iflink".into(),)).await?));
+        assert_eq!(node.call(list, ("/sys/fs/cgroup".into(),)).await?, list("/sys/fs/cgroup".into()));
+    }
+    Ok(())
+}
+
+#[remote]
+fn listen_on_unix_sockets() {
+    let name = unix::SocketAddr::from_abstract_name(peer::node::name()).unwrap();
+    std::mem::forget([unix::UnixListener::bind("socket").unwrap(), unix::UnixListener::bind_addr(&name).unwrap()]);
+}
+
+#[peer_test(nodes = 1, network, own_dirs)]
+async fn only_a_unix_socket_with_a_path_is_reachable_even_in_a_cut(nodes: Nodes, net: Net) -> peer::Result {
+    nodes[0].call(listen_on_unix_sockets, ()).await?;
+    assert!(unix::UnixStream::connect_addr(&unix::SocketAddr::from_abstract_name(nodes[0].node())?).is_err());
+    net.cut(net.client(), &nodes[0]).await?;
+    assert!(std::net::TcpStream::connect_timeout(&nodes[0].addr(ECHO), SHORT).is_err());
+    unix::UnixStream::connect(nodes[0].priv_dir()?.join("socket"))?;
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::net::switched::rule::{Effect, Rule};
 use crate::net::switched::subnet::Subnet;
-use crate::net::switched::switch::forwarder::Forwarder;
+use crate::net::switched::switch::forwarder::{Forwarder, PROBES};
 use crate::net::switched::switch::frame::Headers;
 
 /// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host 2 receives it
@@ -22,7 +22,7 @@ pub fn packets(frame: &[u8]) -> bool {
     };
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
     let Some(headers) = Headers::of(frame) else { return false };
-    forwarder.reset(1, headers.source, headers.destination, &mut transmit);
+    forwarder.reset(1, headers.source, headers.destination, PROBES[0], &mut transmit);
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
     while let Some(at) = forwarder.next_arrival() {
         forwarder.release(at, &mut transmit);
@@ -33,6 +33,7 @@ pub fn packets(frame: &[u8]) -> bool {
 /// Returns TCP segments addressed to host 2, to host 3, and to the broadcast address.
 #[cfg(test)]
 pub(super) fn seeds() -> Vec<Vec<u8>> {
+    use crate::net::switched::switch::frame::{Segment, segment};
     let at = |host| std::net::SocketAddrV4::new(Subnet(1).ip(host), 80);
-    [2, 3, 255].map(|to| crate::net::switched::switch::frame::segment(at(1), at(to), None)).into()
+    [2, 3, 255].map(|to| segment(at(1), at(to), Segment::Syn)).into()
 }

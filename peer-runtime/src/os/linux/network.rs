@@ -3,6 +3,7 @@
 
 mod destination;
 mod fabric;
+mod mounts;
 mod move_socket;
 mod netlink;
 mod passing;

@@ -47,6 +47,14 @@ impl Fabric {
         match self.0 {}
     }
 
+    pub(crate) fn any_cable(&self) -> BorrowedFd<'_> {
+        match self.0 {}
+    }
+
+    pub(crate) fn senders(&self) -> io::Result<Vec<u8>> {
+        match self.0 {}
+    }
+
     pub(crate) fn take_overflow(&self, _: u8) -> u64 {
         match self.0 {}
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddrV4;
 use std::time::Instant;
 
 use super::capture::Capture;
-use super::frame::{self, Fragments, Headers, PACKET, Tcp};
+use super::frame::{self, Fragments, Headers, PACKET, Segment, Tcp};
 use super::link::{Link, Queues};
 use crate::net::switched::protocol::{Hits, Traffic};
 use crate::net::switched::rule::{Effect, Hosts, Rule};
@@ -15,6 +15,11 @@ use crate::net::switched::subnet::Subnet;
 pub(super) const HELD_BYTES: usize = 32 << 20;
 /// The bookkeeping overhead of one delayed frame, in bytes.
 const HELD_OVERHEAD: usize = 160;
+/// The segments that make a host reveal the sequence number that it expects, in the order in which to try them.
+///
+/// A host answers an ACK that is outside its window, and no window contains both of these. Only an unfinished handshake
+/// needs the SYN. An established connection answers a SYN too, but only within `tcp_challenge_ack_limit`.
+pub(crate) const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segment::Syn];
 
 /// A callback that sends a frame to a host. It returns false if the host's buffer had no room for the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
@@ -33,8 +38,8 @@ pub(crate) struct Forwarder {
     held_bytes: usize,
     /// The last serial number that was assigned to a rule or to a delayed frame.
     serial: u64,
-    /// The sources and destinations of the connections that were reset.
-    reset: BTreeSet<(SocketAddrV4, SocketAddrV4)>,
+    /// The sources and destinations of the connections that were reset, and whether the source has got its RST.
+    reset: BTreeMap<(SocketAddrV4, SocketAddrV4), bool>,
     fragments: Fragments,
     pub(super) capture: Capture,
 }
@@ -185,12 +190,22 @@ impl Forwarder {
         healed.into_iter().map(|(number, (_, hits))| (number, hits)).collect()
     }
 
-    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends a
-    /// SYN. The host answers with the number that it expects (RFC 5961), and [`rejects`](Self::rejects) then sends the
-    /// RST.
-    pub(crate) fn reset(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4, transmit: Transmit<'_>) {
-        self.reset.insert((local, remote));
-        self.forge(host, &frame::segment(remote, local, None), transmit);
+    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends one
+    /// of the [`PROBES`]. If the host answers, [`rejects`](Self::rejects) sends the RST.
+    pub(crate) fn reset(
+        &mut self,
+        host: u8,
+        local: SocketAddrV4,
+        remote: SocketAddrV4,
+        probe: Segment,
+        transmit: Transmit<'_>,
+    ) {
+        self.reset.insert((local, remote), false);
+        self.forge(host, &frame::segment(remote, local, probe), transmit);
+    }
+
+    pub(super) fn has_sent_reset(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+        self.reset.get(&(local, remote)) == Some(&true)
     }
 
     /// Whether a frame belongs to a connection that was reset. If so, answers with a RST.
@@ -203,8 +218,9 @@ impl Forwarder {
                 self.reset.remove(&(destination, source));
                 false
             }
-            Some(Tcp::Acknowledge(expected)) if self.reset.contains(&(source, destination)) => {
-                self.forge(from, &frame::segment(destination, source, Some(expected)), transmit);
+            Some(Tcp::Acknowledge(expected)) if self.reset.contains_key(&(source, destination)) => {
+                self.reset.insert((source, destination), true);
+                self.forge(from, &frame::segment(destination, source, Segment::Rst(expected)), transmit);
                 true
             }
             _ => false,

@@ -86,12 +86,24 @@ impl Fragments {
     }
 }
 
-/// Builds a TCP segment without data. It is a RST with the sequence number in `reset`, or a SYN if `reset` is `None`.
-pub(crate) fn segment(from: SocketAddrV4, to: SocketAddrV4, reset: Option<u32>) -> Vec<u8> {
+/// The kind of a TCP segment that the switch sends itself, with its sequence number.
+#[derive(Clone, Copy)]
+pub(crate) enum Segment {
+    Syn,
+    Ack(u32),
+    Rst(u32),
+}
+
+/// Builds a TCP segment without data.
+pub(crate) fn segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
     let ip = PacketBuilder::ethernet2(MAC, MAC).ipv4(from.ip().octets(), to.ip().octets(), 64);
-    let tcp = ip.tcp(from.port(), to.port(), reset.unwrap_or_default(), 0);
+    let tcp = |sequence| ip.tcp(from.port(), to.port(), sequence, 0);
     let mut frame = vec![0; VIRTIO_HEADER];
-    let tcp = if reset.is_some() { tcp.rst() } else { tcp.syn() };
+    let tcp = match kind {
+        Segment::Syn => tcp(0).syn(),
+        Segment::Ack(sequence) => tcp(sequence).ack(0),
+        Segment::Rst(sequence) => tcp(sequence).rst(),
+    };
     tcp.write(&mut frame, &[]).expect("a vector takes a segment without data");
     frame
 }

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io::{self, Write};
+use std::net::SocketAddrV4;
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-use super::forwarder::Forwarder;
+use super::forwarder::{Forwarder, PROBES};
 use super::frame;
 use crate::api::options::Endpoint;
 use crate::net::switched::protocol::{self, Request, SWITCH, Setup, Traffic};
@@ -89,17 +91,13 @@ impl Switch {
     /// Waits until a frame arrives, a delayed frame is due, or the origin sends a request, and forwards the frames.
     /// Returns whether the origin has sent a request.
     fn forward_until_event(&mut self, origin: &UnixStream) -> io::Result<bool> {
-        let hosts = &self.forwarder.hosts;
-        let cables = hosts.iter().map(|host| PollFd::from_borrowed_fd(self.fabric.cable(*host), PollFlags::IN));
-        let mut polls: Vec<_> = cables.chain([PollFd::new(origin, PollFlags::IN)]).collect();
+        let mut polls = [origin.as_fd(), self.fabric.any_cable()].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
         let limit = self.forwarder.next_arrival().map(|at| LONGEST_WAIT.min(at - Instant::now()));
         let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
         rustix::io::retry_on_intr(|| poll(&mut polls, limit.as_ref()))?;
-        let is_ready = |poll: &PollFd<'_>| !poll.revents().is_empty();
-        let has_request = polls.last().is_some_and(is_ready);
-        let ready: Vec<u8> = hosts.iter().zip(&polls).filter(|(_, it)| is_ready(it)).map(|(host, _)| *host).collect();
+        let has_request = !polls[0].revents().is_empty();
         self.forwarder.release(Instant::now(), &mut transmit(&self.fabric));
-        ready.into_iter().for_each(|host| self.read(host, BATCH));
+        self.fabric.senders()?.into_iter().for_each(|host| self.read(host, BATCH));
         if !self.with_unreadable_batches.is_subset(&self.with_small_frames) {
             self.size_frames()?;
         }
@@ -174,13 +172,22 @@ impl Switch {
                 let other = self.setup.subnet.host(*remote.ip()).filter(|other| *other != host);
                 if other.is_some_and(|other| rule.meets(host, other, [local.port(), remote.port()])) {
                     connections.insert((local.min(remote), local.max(remote)));
-                    self.forwarder.reset(host, local, remote, &mut transmit(&self.fabric));
-                    self.read(host, BATCH);
+                    self.reset_end(host, local, remote);
                 }
             }
         }
         self.catch_up();
         Ok(connections.len())
+    }
+
+    fn reset_end(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4) {
+        for probe in PROBES {
+            self.forwarder.reset(host, local, remote, probe, &mut transmit(&self.fabric));
+            self.read(host, BATCH);
+            if self.forwarder.has_sent_reset(local, remote) {
+                return;
+            }
+        }
     }
 
     fn traffic(&mut self) -> Traffic {

@@ -38,7 +38,7 @@ fn run_with_ports(
         forwarder.release(now, &mut transmit);
         if let Some((number, _)) = unsent.next_if(|(_, at)| *at == now) {
             let [from, to] = [1, 2].map(|host| SocketAddrV4::new(SUBNET.ip(host), number));
-            let mut frame = frame::segment(from, to, None);
+            let mut frame = frame::segment(from, to, frame::Segment::Syn);
             frame.resize(PACKET + SIZE, 0);
             forwarder.receive(1, &frame, now, &mut transmit);
         }

@@ -5,17 +5,18 @@ use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::fs::{self, File};
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
-use rustix::mount::{MountFlags, UnmountFlags};
+use rustix::event::{Timespec, epoll};
 use rustix::process::{Resource, Rlimit};
 use socket2::{Domain, Socket, Type};
 
 use super::move_socket::{option, set_option};
 use super::netlink::Netlink;
-use super::refusal::of_namespaces;
-use super::tcp_table;
+use super::refusal::{of_id_map, of_namespaces};
+use super::{mounts, tcp_table};
 
 const LOOPBACK: u32 = 1;
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every
@@ -34,6 +35,10 @@ const PACKET_QDISC_BYPASS: c_int = 20;
 pub(crate) struct Fabric {
     /// The network namespace that holds the switch's end of every cable.
     hub: File,
+    /// The mount namespace of which each host gets a copy.
+    mounts: File,
+    /// An epoll instance that watches every cable.
+    cables: OwnedFd,
     netlink: Netlink,
     mac: [u8; 6],
     /// The hosts, keyed by the last byte of their IP address.
@@ -43,6 +48,7 @@ pub(crate) struct Fabric {
 struct Host {
     network: File,
     name: File,
+    mounts: File,
     netlink: Netlink,
     cable: Socket,
 }
@@ -53,15 +59,19 @@ impl Fabric {
     pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
         let limit = rustix::process::getrlimit(Resource::Nofile);
         rustix::process::setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
-        become_owner().map_err(of_namespaces("create a user namespace"))?;
-        add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
+        become_owner()?;
+        let mounts = new_mounts().map_err(of_namespaces("create a mount namespace"))?;
+        mounts::add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
+        let cables = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let (hub, netlink) = new_network().map_err(of_namespaces("create a network namespace"))?;
-        Ok(Self { hub, netlink, mac, hosts: BTreeMap::new() })
+        Ok(Self { hub, mounts, cables, netlink, mac, hosts: BTreeMap::new() })
     }
 
     pub(crate) fn add(&mut self, ip: Ipv4Addr, name: &str) -> io::Result<()> {
         let host = self.build(ip, name).map_err(of_namespaces("connect a network namespace"))?;
-        self.hosts.insert(ip.octets()[3], host);
+        let number = ip.octets()[3];
+        epoll::add(&self.cables, &host.cable, epoll::EventData::new_u64(number.into()), epoll::EventFlags::IN)?;
+        self.hosts.insert(number, host);
         Ok(())
     }
 
@@ -80,20 +90,35 @@ impl Fabric {
         netlink.add_address(ETH0, ip)?;
         netlink.add_multicast_route(ETH0)?;
         plug(&cable, near)?;
-        Ok(Host { network, name: File::open("/proc/self/ns/uts")?, netlink, cable })
+        enter(&self.mounts)?;
+        let mounts = new_mounts()?;
+        mounts::show_interfaces()?;
+        Ok(Host { network, name: File::open("/proc/self/ns/uts")?, mounts, netlink, cable })
     }
 
     /// Returns the paths of the namespaces that a process must enter to join a host, in the order of entering.
     pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
-        let Host { network, name, .. } = &self.hosts[&host];
-        let [network, name] = [network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
-        ["ns/user", "ns/mnt", &network, &name].map(|path| format!("/proc/{}/{path}", std::process::id())).into()
+        let Host { mounts, network, name, .. } = &self.hosts[&host];
+        let [mounts, network, name] = [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
+        ["ns/user", &mounts, &network, &name].map(|path| format!("/proc/{}/{path}", std::process::id())).into()
     }
 
     /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is preceded by a
     /// `virtio_net_hdr`.
     pub(crate) fn cable(&self, host: u8) -> BorrowedFd<'_> {
         self.hosts[&host].cable.as_fd()
+    }
+
+    /// Returns a descriptor that is readable while any cable has a frame.
+    pub(crate) fn any_cable(&self) -> BorrowedFd<'_> {
+        self.cables.as_fd()
+    }
+
+    /// Returns the hosts whose cables have a frame. Does not wait.
+    pub(crate) fn senders(&self) -> io::Result<Vec<u8>> {
+        let mut events = [MaybeUninit::uninit(); 256];
+        let (ready, _) = epoll::wait(&self.cables, &mut events, Some(&Timespec::default()))?;
+        Ok(ready.iter().map(|event| event.data.u64() as u8).collect())
     }
 
     /// How many frames of a host the kernel has dropped since the last call, because its cable was full.
@@ -126,21 +151,15 @@ impl Fabric {
 fn become_owner() -> io::Result<()> {
     let map = |id: u32| format!("{} {id} 1", if id == 0 { NOBODY } else { id });
     let (user, group) = (map(rustix::process::geteuid().as_raw()), map(rustix::process::getegid().as_raw()));
-    unshare(libc::CLONE_NEWUSER)?;
-    fs::write("/proc/self/setgroups", "deny")?;
-    fs::write("/proc/self/uid_map", user)?;
-    fs::write("/proc/self/gid_map", group)
+    let refused = of_id_map();
+    unshare(libc::CLONE_NEWUSER).map_err(of_namespaces("create a user namespace"))?;
+    let files = [("setgroups", "deny"), ("uid_map", &user), ("gid_map", &group)];
+    files.iter().try_for_each(|(name, text)| fs::write(format!("/proc/self/{name}"), text)).map_err(refused)
 }
 
-/// Mounts an in-memory file over `/etc/hosts`, in a new mount namespace.
-fn add_names(names: &str) -> io::Result<()> {
+fn new_mounts() -> io::Result<File> {
     unshare(libc::CLONE_NEWNS)?;
-    // A minimal container may have no `/etc/hosts`. Numeric addresses still work without it.
-    let Ok(known) = fs::read("/etc/hosts") else { return Ok(()) };
-    rustix::mount::mount("peer", "/dev", "tmpfs", MountFlags::empty(), None)?;
-    fs::write("/dev/hosts", [names.as_bytes(), &known].concat())?;
-    rustix::mount::mount_bind("/dev/hosts", "/etc/hosts")?;
-    Ok(rustix::mount::unmount("/dev", UnmountFlags::DETACH)?)
+    File::open("/proc/self/ns/mnt")
 }
 
 fn new_network() -> io::Result<(File, Netlink)> {
@@ -149,9 +168,11 @@ fn new_network() -> io::Result<(File, Netlink)> {
     // the cables ignore IPv6 frames.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
-    // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects a SYN and
+    // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects one and
     // needs the reply. The limit could suppress that reply right after a keepalive probe.
     let _ = fs::write("/proc/sys/net/ipv4/tcp_invalid_ratelimit", "0");
+    // Reuse the ports of closed connections, which the kernel does by default only on loopback.
+    let _ = fs::write("/proc/sys/net/ipv4/tcp_tw_reuse", "1");
     Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
 }
 
@@ -177,8 +198,8 @@ fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
     checked(unsafe { libc::bind(cable.as_raw_fd(), (&raw const address).cast(), size_of_val(&address) as u32) })
 }
 
-fn enter(network: &File) -> io::Result<()> {
-    Ok(rustix::thread::move_into_link_name_space(network.as_fd(), None)?)
+fn enter(namespace: &File) -> io::Result<()> {
+    Ok(rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?)
 }
 
 fn unshare(namespace: c_int) -> io::Result<()> {

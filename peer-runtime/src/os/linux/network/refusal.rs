@@ -4,9 +4,12 @@ use std::path::Path;
 use std::{fs, io};
 
 use rustix::io::Errno;
+use rustix::thread::{CapabilitySet, capabilities};
 
 const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
 const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`";
+const SETFCAP: &str = "root needs the capability CAP_SETFCAP for this; run the test as another user, or grant the \
+                       capability, in Docker with `--cap-add SETFCAP`";
 const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 
 /// Returns a function that describes an error in one `step` of namespace setup. If the kernel refused the step, the
@@ -28,7 +31,10 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
                     false => &format!("on Ubuntu, {UBUNTU}; in Docker, {DOCKER}"),
                 }
             }
-            Some(Errno::NOSPC) => "run `sudo sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000`",
+            Some(Errno::NOSPC) => {
+                "run `sudo sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000 \
+                 user.max_mnt_namespaces=15000`"
+            }
             Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
             Some(Errno::INVAL) if fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() > 1) => {
                 "disable anything that starts a thread before `main`, such as jemalloc's `background_thread`"
@@ -36,6 +42,20 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
             _ => return io::Error::other(format!("cannot {step}: {error}")),
         };
         io::Error::new(io::ErrorKind::Unsupported, format!("cannot {step}: {error}\nhelp: {fix}"))
+    }
+}
+
+/// Returns a function that describes a failure to map this process's ids into a new user namespace. Call this before
+/// entering the namespace, in which the process has all capabilities.
+pub(super) fn of_id_map() -> impl Fn(io::Error) -> io::Error {
+    let lacks_setfcap = rustix::process::geteuid().is_root()
+        && capabilities(None).is_ok_and(|sets| !sets.effective.contains(CapabilitySet::SETFCAP));
+    move |error| match Errno::from_io_error(&error) {
+        Some(Errno::PERM) if lacks_setfcap => io::Error::new(
+            io::ErrorKind::Unsupported,
+            format!("cannot create a user namespace: {error}\nhelp: {SETFCAP}"),
+        ),
+        _ => of_namespaces("create a user namespace")(error),
     }
 }
 
