@@ -1,10 +1,13 @@
 //! The test reaches its nodes with ordinary sockets.
 
-use std::io::{ErrorKind, IoSlice};
+use std::io::{ErrorKind, IoSlice, Write};
 use std::net::{IpAddr, TcpListener, TcpStream, UdpSocket};
+use std::os::fd::AsFd;
 
 use peer::Net;
 use peer::prelude::*;
+use rustix::event::epoll;
+use rustix::net::{MMsgHdr, SocketAddrAny};
 use support::*;
 
 use crate::traffic::*;
@@ -103,5 +106,38 @@ async fn a_thread_that_is_older_than_the_network_uses_udp() -> peer::Result {
         inside.recv(&mut [0; 9])
     });
     assert_eq!(on_a_worker.await??, 3);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, network, each = serving)]
+async fn a_tcp_socket_that_is_already_in_epoll_gets_its_events(nodes: Nodes) -> peer::Result {
+    for is_direct_system_call in [false, true] {
+        let (socket, epoll) = (tokio::net::TcpSocket::new_v4()?, epoll::create(epoll::CreateFlags::CLOEXEC)?);
+        let mut clone = TcpStream::from(socket.as_fd().try_clone_to_owned()?);
+        clone.set_nonblocking(!is_direct_system_call)?;
+        epoll::add(&epoll, &socket, epoll::EventData::new_u64(7), epoll::EventFlags::IN)?;
+        let _stream = match is_direct_system_call {
+            true => rustix::net::connect(&socket, &nodes[0].addr(ECHO)).map(|()| None)?,
+            false => Some(socket.connect(nodes[0].addr(ECHO)).await?),
+        };
+        clone.write_all(b"x")?;
+        let (mut events, limit) = (Vec::with_capacity(2), DEADLINE.try_into()?);
+        rustix::io::retry_on_intr(|| epoll::wait(&epoll, rustix::buffer::spare_capacity(&mut events), Some(&limit)))?;
+        let events: Vec<_> = events.iter().map(|event| (event.data.u64(), event.flags)).collect();
+        assert_eq!(events, [(7, epoll::EventFlags::IN)]);
+    }
+    Ok(())
+}
+
+#[peer_test(network)]
+async fn each_address_of_a_batch_is_checked(net: Net) -> peer::Result {
+    // A socket on loopback cannot move, and cannot send to another machine.
+    let (socket, data) = (UdpSocket::bind("127.0.0.1:0")?, [IoSlice::new(b"x")]);
+    let [outside, inside] = [socket.local_addr()?, net.client().addr(ECHO)].map(SocketAddrAny::from);
+    let (mut first, mut second) = Default::default();
+    let mut batch =
+        [MMsgHdr::new_with_addr(&outside, &data, &mut first), MMsgHdr::new_with_addr(&inside, &data, &mut second)];
+    let sent = rustix::net::sendmmsg(&socket, &mut batch, rustix::net::SendFlags::empty());
+    assert_eq!(sent, Err(rustix::io::Errno::NETUNREACH));
     Ok(())
 }

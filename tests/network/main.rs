@@ -1,6 +1,7 @@
 //! Test networks and their faults.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
+mod children;
 mod clients;
 mod etcd;
 mod etcd_histories;

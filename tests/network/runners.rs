@@ -58,6 +58,6 @@ async fn real_servers_work_for_an_ordinary_user() -> peer::Result {
     tests.env("PATH", format!("{}:/usr/bin:/bin", home.display())).env("PEER_JOBS", "16");
     run(tests.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, &home))))
         .passed()
-        .says(&["running 11 tests"]);
+        .says(&["running 13 tests"]);
     Ok(())
 }

@@ -96,7 +96,8 @@ impl Inspected {
         let number = fields.next()?.parse().ok()?;
         let mut words = fields.filter_map(|field| u64::from_str_radix(field.strip_prefix("0x")?, 16).ok());
         let (first, stack_pointer) = (words.next()?, words.nth(5)?);
-        Some(BlockedCall { descriptor: TRANSFERS.contains(&number).then_some(first), stack_pointer })
+        // The kernel ignores the upper half of a descriptor argument.
+        Some(BlockedCall { descriptor: TRANSFERS.contains(&number).then_some((first as u32).into()), stack_pointer })
     }
 
     pub(crate) fn threads(self) -> impl Iterator<Item = u32> {

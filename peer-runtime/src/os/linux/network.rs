@@ -1,17 +1,24 @@
 //! Kernel support for test networks. Creates network namespaces, connects them with veth pairs (called *cables* here),
 //! and moves sockets into the namespaces.
 
+mod descriptors;
 mod destination;
+mod epoll;
 mod fabric;
+mod filter;
+mod memory;
 mod mounts;
 mod move_socket;
 mod netlink;
 mod passing;
 mod redirect;
 mod refusal;
+mod search;
+mod suspended;
 mod tcp_table;
 mod wrappers;
 
 pub(crate) use fabric::Fabric;
+pub(crate) use filter::redirect_thread;
 pub(crate) use passing::{receive_socket, send_socket};
-pub(crate) use redirect::{redirect_process, redirect_thread};
+pub(crate) use redirect::redirect_process;

@@ -23,6 +23,7 @@ const RECEIVE: Opcode = opcode::read_write::<libc::seccomp_notif>(b'!', 0);
 const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
+const SET_FLAGS: Opcode = opcode::write::<u64>(b'!', 4);
 
 /// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of two arguments.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +36,10 @@ pub(crate) struct Rule {
 impl Rule {
     pub(crate) const fn always(call: c_long) -> Self {
         Self { call, conditions: [None; 2] }
+    }
+
+    pub(crate) const fn with_value(call: c_long, argument: usize, value: u32) -> Self {
+        Self { call, condition: Some((argument, BPF_JEQ, value)) }
     }
 
     pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
@@ -81,6 +86,27 @@ impl Filter {
             program.push(suspend);
         }
         program.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0, 0));
+        Self(program)
+    }
+
+    /// Lets a system call run, despite the rules, if the high 32 bits of its first argument are `tag`.
+    pub(crate) fn except_tagged(self, tag: u32) -> Self {
+        let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
+        let Self(mut program) = self;
+        // Check the tag only after a rule has matched. The kernel skips the filter for the system calls that it allows
+        // without reading an argument.
+        for (distance, it) in (0..).zip(program.iter_mut().rev()) {
+            if (u32::from(it.code), it.k) == (libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF) {
+                *it = instruction(libc::BPF_JMP | libc::BPF_JA, distance, 0);
+            }
+        }
+        let high_bits = offset_of!(seccomp_data, args) + size_of::<u32>();
+        program.extend([
+            instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, high_bits as u32, 0),
+            instruction(libc::BPF_JMP | BPF_JEQ, tag, 1),
+            instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
+            instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0),
+        ]);
         Self(program)
     }
 
@@ -140,6 +166,14 @@ pub(crate) enum Answer {
 pub(crate) struct Listener(OwnedFd);
 
 impl Listener {
+    /// Makes a suspended thread hand its CPU to the listener's thread. This shortens the time in which a signal can cancel
+    /// the system call. Has no effect before Linux 6.6.
+    pub(crate) fn wake_on_same_cpu(&self) {
+        const SYNC_WAKE_UP: usize = 1;
+        // SAFETY: `SET_FLAGS` takes the flags by value.
+        unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
+    }
+
     /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
     /// Only one thread may use this method.
     pub(crate) fn next(&self) -> io::Result<Option<Notification>> {

@@ -182,6 +182,27 @@ async fn a_thread_with_the_filter_gets_the_errors_of_the_kernel(net: Net) -> pee
     Ok(())
 }
 
+/// Binds a socket in a forked child, and returns `errno`.
+fn bind_after_fork(ip: Ipv4Addr) -> c_int {
+    let ([_, bind, ..], mut status) = (calls(cut(&address(ip), 16), 16), 0);
+    // SAFETY: the child makes only calls that are async-signal-safe.
+    unsafe {
+        match libc::fork() {
+            0 => libc::_exit(wrapped(libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0), bind).1 % UNTOUCHED),
+            child => assert_eq!(libc::waitpid(child, &raw mut status, 0), child),
+        }
+    }
+    libc::WEXITSTATUS(status)
+}
+
+#[peer_test(flavor = "multi_thread")]
+async fn a_forked_child_joins_the_network_or_is_refused() -> peer::Result {
+    let std::net::IpAddr::V4(ip) = Net::create().await?.client().ip() else { unreachable!() };
+    assert_eq!(bind_after_fork(ip), 0);
+    assert_eq!(tokio::spawn(async move { bind_after_fork(ip) }).await?, libc::ENETUNREACH, "a worker has no filter");
+    Ok(())
+}
+
 static EARLY: OnceLock<[Outcome; 2]> = OnceLock::new();
 
 /// Runs before all constructors of `peer`.

@@ -1,14 +1,17 @@
 //! Replaces an unconnected socket with a socket from another network namespace.
 
 use std::ffi::c_int;
-use std::fs;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::path::PathBuf;
+use std::os::fd::{AsRawFd, RawFd};
 
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET};
-use socket2::{Socket, Type};
+use rustix::event::epoll;
+use socket2::Socket;
+
+use super::descriptors::Table;
+use super::epoll::{Registration, transfer};
+use super::search::Search;
 
 /// The socket options that are copied to the new socket, grouped by protocol level. Applications commonly set these
 /// before `connect` or `bind`.
@@ -46,48 +49,22 @@ pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
     new.bind(&local.into()).or_else(|_| new.bind(&SocketAddr::new(local.ip(), 0).into()))
 }
 
-/// Makes the descriptor `fd` of this process refer to `new`.
-pub(super) fn replace_own(fd: RawFd, new: &Socket) -> io::Result<()> {
-    if new.r#type()? == Type::STREAM {
-        return overwrite(fd, new);
-    }
-    // By the time a socket sends its first datagram, its descriptor may have been duplicated or registered with epoll.
-    // Make all duplicates and registrations refer to the new socket.
-    let old = fs::read_link(format!("/proc/self/fd/{fd}"))?;
-    let entries = fs::read_dir("/proc/self/fd")?.flatten();
-    let open: Vec<(RawFd, PathBuf)> =
-        entries.filter_map(|it| Some((it.file_name().to_str()?.parse().ok()?, it.path().read_link().ok()?))).collect();
-    let epolls = open.iter().filter(|(_, target)| target.as_os_str() == "anon_inode:[eventpoll]");
-    for (clone, _) in open.iter().filter(|(_, target)| *target == old) {
-        let watches: Vec<_> = epolls.clone().filter_map(|(epoll, _)| watch_of(*epoll, *clone)).collect();
-        overwrite(*clone, new)?;
-        for (epoll, mut event) in watches {
-            // SAFETY: the kernel only reads `event`. If two descriptors refer to the same epoll instance, the kernel
-            // rejects the second registration.
-            unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_ADD, *clone, &raw mut event) };
+/// Makes all descriptors and epoll registrations that this process has for `old` refer to `new`.
+pub(super) fn replace_own(old: &Socket, new: &Socket) -> io::Result<()> {
+    let table = Table::of(rustix::thread::gettid().as_raw_pid().unsigned_abs())?;
+    let (search, fd, inode) = (Search::own(table), old.as_raw_fd(), rustix::fs::fstat(old)?.st_ino);
+    let registrations = search.registrations(fd, inode);
+    // The kernel removes this registration when the last descriptor of the old socket closes. That saves the search for
+    // duplicates in the usual case.
+    let witness = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+    epoll::add(&witness, old, epoll::EventData::new_u64(0), epoll::EventFlags::empty())?;
+    transfer(fd, &registrations, || overwrite(fd, new))?;
+    if Registration::find(witness.as_raw_fd(), table.tid, fd, inode).is_some() {
+        for duplicate in search.duplicates(fd, inode) {
+            transfer(duplicate, &search.registrations(duplicate, inode), || overwrite(duplicate, new))?;
         }
     }
     Ok(())
-}
-
-/// Removes `fd` from an epoll instance. Returns the instance and the event with which `fd` was registered.
-fn watch_of(epoll: RawFd, fd: RawFd) -> Option<(OwnedFd, libc::epoll_event)> {
-    // Work on a duplicate, since another thread may close the original descriptor.
-    let epoll = duplicate(epoll)?;
-    let entries = fs::read_to_string(format!("/proc/self/fdinfo/{}", epoll.as_raw_fd())).ok()?;
-    let event = entries.lines().find_map(|line| match line.split_ascii_whitespace().collect::<Vec<_>>()[..] {
-        ["tfd:", watched, "events:", events, "data:", data, ..] if watched.parse() == Ok(fd) => {
-            Some(libc::epoll_event {
-                events: u32::from_str_radix(events, 16).ok()?,
-                u64: u64::from_str_radix(data, 16).ok()?,
-            })
-        }
-        _ => None,
-    })?;
-    // SAFETY: `EPOLL_CTL_DEL` needs no event. It fails if the registration belongs to an earlier file with the same
-    // descriptor number.
-    let removed = unsafe { libc::epoll_ctl(epoll.as_raw_fd(), libc::EPOLL_CTL_DEL, fd, std::ptr::null_mut()) };
-    (removed == 0).then_some((epoll, event))
 }
 
 fn overwrite(fd: RawFd, new: &Socket) -> io::Result<()> {
@@ -97,13 +74,6 @@ fn overwrite(fd: RawFd, new: &Socket) -> io::Result<()> {
         libc::dup3(new.as_raw_fd(), fd, if is_closed_on_exec { libc::O_CLOEXEC } else { 0 })
     };
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
-}
-
-fn duplicate(fd: RawFd) -> Option<OwnedFd> {
-    // SAFETY: `fcntl` takes any number, and nothing else owns the descriptor that it returns.
-    unsafe {
-        Some(libc::fcntl(fd, libc::F_DUPFD_CLOEXEC, 0)).filter(|copy| *copy >= 0).map(|it| OwnedFd::from_raw_fd(it))
-    }
 }
 
 /// `None` if the socket has no such option.

@@ -1,0 +1,90 @@
+//! Examines the descriptors of any process.
+//!
+//! `/proc` is slow, so the methods whose names begin with `may` rule out most descriptors with `kcmp`. They return true
+//! where that system call is not available.
+
+use std::ffi::c_long;
+use std::os::fd::RawFd;
+use std::{fs, io};
+
+use rustix::io::Errno;
+
+const KCMP_FILE: c_long = 0;
+const KCMP_EPOLL_TFD: c_long = 7;
+
+/// The descriptor table of a thread.
+#[derive(Clone, Copy)]
+pub(super) struct Table {
+    pub(super) tid: u32,
+    pub(super) pid: u32,
+    /// Whether the thread belongs to this process.
+    pub(super) is_own: bool,
+    /// All descriptors are below this number. The kernel doubles it when the table is full.
+    pub(super) size: RawFd,
+}
+
+impl Table {
+    pub(super) fn of(tid: u32) -> io::Result<Self> {
+        let status = read(tid, "status")?;
+        let pid = field(&status, "Tgid:", 10)?.unsigned_abs();
+        Ok(Self { tid, pid, is_own: pid == std::process::id(), size: field(&status, "FDSize:", 10)? })
+    }
+
+    /// Whether `fd` refers to the socket with this inode number.
+    pub(super) fn is_socket(&self, fd: RawFd, inode: u64) -> bool {
+        if self.is_own {
+            // SAFETY: all zeroes is a valid `stat64`, and `fstat64` accepts a number that is not open.
+            return unsafe {
+                let mut stat: libc::stat64 = std::mem::zeroed();
+                libc::fstat64(fd, &raw mut stat) == 0
+                    && (stat.st_mode & libc::S_IFMT, stat.st_ino) == (libc::S_IFSOCK, inode)
+            };
+        }
+        let target = fs::read_link(format!("/proc/{}/fd/{fd}", self.tid));
+        target.is_ok_and(|it| *it.as_os_str() == *format!("socket:[{inode}]"))
+    }
+
+    pub(super) fn is_closed_on_exec(&self, fd: RawFd) -> io::Result<bool> {
+        Ok(field(&read(self.tid, &format!("fdinfo/{fd}"))?, "flags:", 8)? & libc::O_CLOEXEC != 0)
+    }
+
+    pub(super) fn may_be_same(&self, fd: RawFd, other: RawFd) -> bool {
+        !matches!(self.compare(KCMP_FILE, fd, other as usize), Ok(1..) | Err(Errno::BADF))
+    }
+
+    /// `open` is any open descriptor.
+    pub(super) fn may_be_epoll(&self, epoll: RawFd, open: RawFd) -> bool {
+        !matches!(self.compare_with_watched(epoll, open), Err(Errno::BADF | Errno::INVAL))
+    }
+
+    pub(super) fn may_watch(&self, epoll: RawFd, fd: RawFd) -> bool {
+        !matches!(self.compare_with_watched(epoll, fd), Err(Errno::BADF | Errno::INVAL | Errno::NOENT))
+    }
+
+    fn compare_with_watched(&self, epoll: RawFd, fd: RawFd) -> Result<c_long, Errno> {
+        // A `kcmp_epoll_slot` that selects the first registration with the number `fd`.
+        let slot = [epoll, fd, 0];
+        self.compare(KCMP_EPOLL_TFD, fd, slot.as_ptr() as usize)
+    }
+
+    /// Calls `kcmp`, which a kernel may lack and a sandbox may forbid.
+    fn compare(&self, kind: c_long, fd: RawFd, other: usize) -> Result<c_long, Errno> {
+        // SAFETY: `kcmp` changes nothing, and validates its pointer. `errno` belongs to this thread.
+        unsafe {
+            match libc::syscall(libc::SYS_kcmp, self.tid, self.tid, kind, fd as usize, other) {
+                ..0 => Err(Errno::from_raw_os_error(*libc::__errno_location())),
+                order => Ok(order),
+            }
+        }
+    }
+}
+
+/// Reads a file of a thread. The name of the thread, which `status` contains, need not be UTF-8.
+fn read(tid: u32, file: &str) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&fs::read(format!("/proc/{tid}/{file}"))?).into_owned())
+}
+
+fn field(text: &str, name: &str, radix: u32) -> io::Result<i32> {
+    let number = |line: &str| i32::from_str_radix(line.strip_prefix(name)?.trim(), radix).ok();
+    text.lines().find_map(number).ok_or_else(|| Errno::SRCH.into())
+}
